@@ -65,7 +65,7 @@ prove: history .venv/ready        ## every other test that has not passed on thi
 explore: .venv/ready              ## searches for faults with fresh random stories, and saves each failing one in build/stories
 	$(RUN) -m tests.explore $(ARGS)
 
-mutants: .venv/ready              ## lists the guards that no quick test needs; ARGS="activities/lockout/*.py"
+mutants: .venv/ready              ## lists the guards that no quick test needs; ARGS="activities/revoke/*.py"
 	$(RUN) -m tests.mutation $(ARGS)
 
 history:                          ## fails unless git has the first release, because the upgrade tests install old releases

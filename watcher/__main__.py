@@ -7,7 +7,7 @@ from watcher.settings import WatcherSettings
 from worker.runtime import start
 
 if TYPE_CHECKING:
-    from activities.api.declaration import DeclaredKinds
+    from activities.api.orders.declaration import DeclaredKinds
 
 
 def main(

@@ -7,14 +7,14 @@ fix. Any other failure of a single kind is only logged.
 import logging
 from functools import partial
 
-from activities.api.concurrency import run_concurrently
-from activities.api.declaration import DeclaredKinds
-from activities.api.gates import install_command
-from activities.api.kinds import LEASE, SECRET, Kind
+from activities.api.kubernetes.kinds import LEASE, SECRET, Kind
+from activities.api.orders.declaration import DeclaredKinds
+from activities.api.orders.gates import install_command
+from activities.api.steps.concurrency import run_concurrently
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster
 from activities.clients.kube.clusters import REGISTRATION_LABEL
-from watcher.events.mapping import sources_of
+from watcher.events.sources import sources_of
 from watcher.leader import NAME
 from watcher.settings import WatcherSettings
 from worker.runtime.startup import CannotStart, ListResult, retry_transient_errors, try_list

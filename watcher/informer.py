@@ -8,9 +8,9 @@ from collections.abc import AsyncIterator, Callable, Coroutine, Sequence
 from dataclasses import dataclass
 from typing import Any, Protocol
 
-from activities.api.kinds import Kind
-from activities.api.poll_intervals import RECENT_SECONDS
-from activities.api.times import exponential_backoff
+from activities.api.kubernetes.kinds import Kind
+from activities.api.steps.poll_intervals import RECENT_SECONDS
+from activities.api.text.times import exponential_backoff
 from activities.clients.errors import ClusterError, ImplausibleResponse, NamespaceGone, NotServed, Overloaded
 from activities.clients.kube import reads
 from activities.clients.kube.cluster import Cluster, Object

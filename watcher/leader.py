@@ -13,10 +13,10 @@ from collections.abc import Awaitable, Callable
 from dataclasses import replace
 from datetime import UTC, datetime
 
-from activities.api.kinds import LEASE
-from activities.api.naming import WATCHER_LEASE
-from activities.api.order import holder_identity
-from activities.api.times import micro_time
+from activities.api.children.naming import WATCHER_LEASE
+from activities.api.kubernetes.kinds import LEASE
+from activities.api.orders.identity import holder_identity
+from activities.api.text.times import micro_time
 from activities.clients.errors import ClusterError, Conflict
 from activities.clients.kube.cluster import Cluster, Object
 from worker.runtime.installation import Installation

@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from opentelemetry import metrics
 from opentelemetry.metrics import CallbackOptions, Observation
 
-from activities.api.search import MANAGEMENT
+from activities.api.temporal.search import MANAGEMENT
 
 _meter = metrics.get_meter("c5c3.watcher")
 

@@ -8,7 +8,7 @@ import asyncio
 import sys
 from collections.abc import Sequence
 
-from activities.api.kinds import SECRET
+from activities.api.kubernetes.kinds import SECRET
 from activities.clients.errors import ClusterError, NotServed
 from activities.clients.kube.cluster import Cluster
 from activities.clients.kube.clusters import (

@@ -11,11 +11,11 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any
 
-from activities.api.concurrency import run_concurrently
-from activities.api.declaration import DeclaredKinds
-from activities.api.gates import install_command
-from activities.api.kinds import CERTIFICATE, CONTROL_PLANE, KORC_PROJECT, KORC_REGION, LEASE, MARIADB, Kind
-from activities.api.naming import REFERENCE_LEASE, WATCHER_LEASE
+from activities.api.children.naming import REFERENCE_LEASE, WATCHER_LEASE
+from activities.api.kubernetes.kinds import CERTIFICATE, CONTROL_PLANE, KORC_PROJECT, KORC_REGION, LEASE, MARIADB, Kind
+from activities.api.orders.declaration import DeclaredKinds
+from activities.api.orders.gates import install_command
+from activities.api.steps.concurrency import run_concurrently
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster
 from worker.runtime import installation

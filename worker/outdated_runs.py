@@ -24,7 +24,7 @@ from temporalio.worker import (
     WorkflowInterceptorClassInput,
 )
 
-from activities.lockout import contract
+from activities.revoke import contract
 
 _TERMINATE_SECONDS = 1.5
 """How long a workflow task waits for the termination. The SDK fails a task that blocks for two seconds."""
@@ -60,11 +60,12 @@ class OutdatedRuns(Interceptor):
 
     def terminate_if_outdated(self, info: workflow.Info) -> bool:
         """Returns True if another build has completed the run's first task. Call it in that task's replay."""
-        began_on = info.get_current_build_id()
+        version = info.get_current_deployment_version()
+        began_on = version.build_id if version else ""
         if not workflow.unsafe.is_replaying() or began_on in ("", self._build_id):
             return False
         if info.workflow_type == contract.WORKFLOW:
-            # A lockout's run ends by itself within minutes, and terminating it would delay a revocation.
+            # A revoke request's run ends by itself within minutes, and terminating it would delay a revocation.
             return False
         # Block the task's thread, because the run would fail as soon as this task is answered.
         terminating = asyncio.run_coroutine_threadsafe(self._terminate(info, began_on), self._loop)

@@ -11,12 +11,14 @@ from temporalio.exceptions import ActivityError, ApplicationError
 from temporalio.exceptions import TimeoutError as TemporalTimeout
 
 with workflow.unsafe.imports_passed_through():
-    from activities.api import conditions, payloads, poll_intervals, retries
-    from activities.api.declaration import OrderKind
-    from activities.api.order import OrderRef
-    from activities.api.replies import Described, phase_of
-    from activities.api.times import rfc3339
-    from activities.api.verdict import Outcome, Verdict
+    from activities.api.orders import conditions
+    from activities.api.orders.declaration import OrderKind
+    from activities.api.orders.identity import OrderRef
+    from activities.api.orders.verdict import Outcome, Verdict
+    from activities.api.steps import payloads, poll_intervals
+    from activities.api.temporal import retries
+    from activities.api.temporal.replies import Described, phase_of
+    from activities.api.text.times import rfc3339
     from activities.workloads.replacements import EvictionResult
     from workflows import display, waiting
     from workflows.schedule import Attempt, NextWait, ReconcileResult, RunState, WakeCause, next_wait

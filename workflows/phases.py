@@ -9,12 +9,13 @@ from temporalio.exceptions import ApplicationError
 from workflows.loop import OrderChanged, OrderWorkflow, RunFinished, StepFailed
 
 with workflow.unsafe.imports_passed_through():
-    from activities.api import payloads, retries
-    from activities.api.conditions import false_condition_types
-    from activities.api.controlplane import ControlPlane
-    from activities.api.payloads import InspectionInput, InspectionResult
-    from activities.api.replies import Rotated
-    from activities.api.verdict import DELETING, Outcome, Verdict, not_ready
+    from activities.api.orders.conditions import false_condition_types
+    from activities.api.orders.verdict import DELETING, Outcome, Verdict, not_ready
+    from activities.api.planes.controlplane import ControlPlane
+    from activities.api.steps import payloads
+    from activities.api.steps.payloads import InspectionInput, InspectionResult
+    from activities.api.temporal import retries
+    from activities.api.temporal.replies import Rotated
     from activities.delivery.backup import lacks_only_backup
     from activities.engine.steps import Compensations, Step, Steps, due_platform_steps, with_platform_steps
     from activities.workloads import replacements

@@ -1,11 +1,13 @@
 """The workflows of all kinds. Importing them also declares their steps and compensations."""
 
-# These modules implement the declarations that several kinds share.
+# These modules implement the kinds' cutoffs, and the declarations that several kinds share.
 import activities.delivery.steps.stores
-import activities.keystone.steps.cutoffs
-import activities.keystone.steps.removal
-import activities.keystone.steps.resync  # noqa: F401
-from activities.api.declaration import DeclaredKinds
+import activities.keystone.steps.deletion
+import activities.keystone.steps.drift
+import activities.revoke.cutoffs.databases
+import activities.revoke.cutoffs.keystone
+import activities.revoke.cutoffs.vhosts  # noqa: F401
+from activities.api.orders.declaration import DeclaredKinds
 from activities.engine.steps import Registry
 from workflows.controlplane.workflow import ControlPlane as ControlPlaneWorkflow
 from workflows.credentialrotation.workflow import CredentialRotation

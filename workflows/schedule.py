@@ -8,11 +8,11 @@ from typing import Any
 
 from pydantic import Field
 
-from activities.api import poll_intervals
-from activities.api.meta import Model
-from activities.api.payloads import AdmissionResult, InspectionState, StepInput
-from activities.api.times import exponential_backoff
-from activities.api.verdict import FROZEN_SECONDS, UNREADY_REFRESH_SECONDS, Verdict
+from activities.api.kubernetes.meta import Model
+from activities.api.orders.verdict import FROZEN_SECONDS, UNREADY_REFRESH_SECONDS, Verdict
+from activities.api.steps import poll_intervals
+from activities.api.steps.payloads import AdmissionResult, InspectionState, StepInput
+from activities.api.text.times import exponential_backoff
 
 # -- schedule ----------------------------------------------------------------------------------------------------------
 # When an order is reconciled next. Everything here is a pure function of the last result and a small state.
@@ -23,7 +23,7 @@ from activities.api.verdict import FROZEN_SECONDS, UNREADY_REFRESH_SECONDS, Verd
 # - After a failed step, a reconciliation follows after a pause that grows (`Backoff`).
 # - Any other order is polled by a read-only check, which ends the wait once a reconciliation would change something.
 #
-# `activities.api.poll_intervals` has the intervals, and the reasons for them.
+# `activities.api.steps.poll_intervals` has the intervals, and the reasons for them.
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -11,13 +11,14 @@ from temporalio.exceptions import ActivityError, CancelledError
 from temporalio.exceptions import TimeoutError as TemporalTimeout
 from temporalio.workflow import ActivityCancellationType
 
-from activities.api import payloads, poll_intervals, retries
-from activities.api.declaration import OrderKind
-from activities.api.naming import fairness_key
-from activities.api.order import OrderRef
-from activities.api.payloads import InspectionState, ObservedOrder
-from activities.api.requests import LAST_RESYNC
-from activities.api.times import rfc3339
+from activities.api.children.naming import fairness_key
+from activities.api.orders.declaration import OrderKind
+from activities.api.orders.identity import OrderRef
+from activities.api.orders.requests import LAST_RESYNC
+from activities.api.steps import payloads, poll_intervals
+from activities.api.steps.payloads import InspectionState, ObservedOrder
+from activities.api.temporal import retries
+from activities.api.text.times import rfc3339
 from activities.engine.steps import compensations_of, steps_of
 from workflows import display
 from workflows.schedule import WakeCause

@@ -1,1 +1,1 @@
-"""The models and rules that all kinds share. This package does no I/O."""
+"""The models and rules that all kinds share, in one folder for each subject. This package does no I/O."""

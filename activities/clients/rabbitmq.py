@@ -17,7 +17,7 @@ import aiohttp
 import amqp
 from yarl import URL
 
-from activities.api.address import Address
+from activities.api.kubernetes.address import Address
 
 SECONDS = 3.0
 _LIST_SECONDS = 30.0

@@ -7,7 +7,7 @@ from contextlib import contextmanager
 from opentelemetry import metrics, trace
 from yarl import URL
 
-from activities.api.openbao import TAKEN
+from activities.api.planes.openbao import TAKEN
 from activities.clients.errors import ClusterError, OpenBaoError
 
 # -- metrics -----------------------------------------------------------------------------------------------------------

@@ -15,12 +15,12 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Any
 
-from activities.api.conditions import READY
-from activities.api.declaration import OrderKind
-from activities.api.gates import ACCESS_REVOKED
-from activities.api.meta import Condition, find_condition, parse_conditions
-from activities.api.references import Spec
-from activities.api.rotation import Lifetime
+from activities.api.kubernetes.meta import Condition, find_condition, parse_conditions
+from activities.api.orders.conditions import READY
+from activities.api.orders.declaration import OrderKind
+from activities.api.orders.gates import ACCESS_REVOKED
+from activities.api.orders.references import Spec
+from activities.api.orders.rotation import Lifetime
 
 _NEAR = timedelta(days=7)
 _LAST_HOUR = timedelta(hours=1)

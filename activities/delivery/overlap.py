@@ -15,12 +15,12 @@ from datetime import datetime
 from functools import cached_property
 from typing import ClassVar, Self
 
-from activities.api.child import Child
-from activities.api.children import ChildManifests
-from activities.api.decision import Body, Observed, fingerprint
-from activities.api.kinds import SECRET, Kind
-from activities.api.rotation import CredentialStatus, Schedule
-from activities.api.times import earliest_future_time
+from activities.api.children.manifests import ChildManifests
+from activities.api.children.model import Child
+from activities.api.kubernetes.kinds import SECRET, Kind
+from activities.api.orders.rotation import CredentialStatus, Schedule
+from activities.api.steps.decision import Body, Observed, fingerprint
+from activities.api.text.times import earliest_future_time
 
 CREDENTIAL = "credential-v"
 VALUE = "secret-v"

@@ -4,19 +4,19 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from activities.api import kinds
-from activities.api.child import Child
-from activities.api.children import has_data, matches_manifest
-from activities.api.decision import Body, Decision, WriteOperation, mention, reference, write
-from activities.api.inherited import InheritedMetadata, has_obsolete_metadata
-from activities.api.kinds import SECRET
-from activities.api.meta import Meta
-from activities.api.naming import child_prefix, order_from_labels, ownership_labels
-from activities.api.order import OrderRef
-from activities.api.ownership import OwnershipMarks, build_owner_references
-from activities.api.removal import ChildDeclaration, ChildLocation
-from activities.api.secret import secret_name
-from activities.api.verdict import REFRESH_SECONDS, not_ready
+from activities.api.children.model import Child
+from activities.api.children.naming import child_prefix, order_from_labels, ownership_labels
+from activities.api.children.ownership import OwnershipMarks, build_owner_references
+from activities.api.children.removal import ChildDeclaration, ChildLocation
+from activities.api.children.state import has_data, matches_manifest
+from activities.api.kubernetes import kinds
+from activities.api.kubernetes.kinds import SECRET
+from activities.api.kubernetes.meta import Meta
+from activities.api.kubernetes.secret import secret_name
+from activities.api.orders.identity import OrderRef
+from activities.api.orders.inherited import InheritedMetadata, has_obsolete_metadata
+from activities.api.orders.verdict import REFRESH_SECONDS, not_ready
+from activities.api.steps.decision import Body, Decision, WriteOperation, mention, reference, write
 
 DELIVERY_READY = "DeliveryReady"
 DELIVERY_REFUSED = "DeliveryRefused"

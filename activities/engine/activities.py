@@ -1,6 +1,6 @@
 """The activities that all kinds share: `admit`, `examine`, `report`, `release`, and the poll, whose type is `settle`.
 
-They write orders, which `admission` reads. `activities.api.gates` and the kinds make the decisions.
+They write orders, which `admission` reads. `activities.api.orders.gates` and the kinds make the decisions.
 """
 
 import logging
@@ -13,12 +13,13 @@ from datetime import UTC, datetime, timedelta
 from temporalio import activity
 from temporalio.exceptions import ApplicationError, ApplicationErrorCategory
 
-from activities.api import conditions, gates, origin, poll_intervals
-from activities.api.declaration import OrderKind
-from activities.api.kinds import LEASE
-from activities.api.lockout import Lockout
-from activities.api.order import OrderRef
-from activities.api.payloads import (
+from activities.api.kubernetes.kinds import LEASE
+from activities.api.orders import conditions, gates, origin
+from activities.api.orders.declaration import OrderKind
+from activities.api.orders.identity import OrderRef
+from activities.api.revoke.request import RevokeRequest
+from activities.api.steps import poll_intervals
+from activities.api.steps.payloads import (
     AdmissionResult,
     LifecycleState,
     ObservedOrder,
@@ -34,7 +35,7 @@ from activities.clients.kube.cluster import Object
 from activities.clients.kube.clusters import Clusters
 from activities.engine import status
 from activities.engine.admission import AdmissionReader, with_refusal
-from activities.engine.claims import ChildPrefix, PrefixOwner
+from activities.engine.child_prefixes import ChildPrefix, PrefixOwner
 from activities.engine.cluster_names import (
     ChildLocator,
     ClusterNames,
@@ -69,7 +70,7 @@ class OrderActivities:
         For a deleted order it does the work of `examine`, so that the teardown can begin without that activity.
         """
         with as_application_errors():
-            admission, raw, order_cluster, lockouts = await self._reader.read_with_gates(ref)
+            admission, raw, order_cluster, revoke_requests = await self._reader.read_with_gates(ref)
             if admission.state is LifecycleState.DELETING and admission.order.finalized:
                 # The teardown examines the order itself if this fails.
                 with suppress(StepError, ApplicationError):
@@ -84,7 +85,7 @@ class OrderActivities:
             ):
                 return admission
             if not self._needs_finalizer(ref, admission):
-                return await self._with_lockouts(ref, await self._with_outcome(ref, admission), lockouts)
+                return await self._with_revoke_requests(ref, await self._with_outcome(ref, admission), revoke_requests)
             kind = self._kinds[ref.kind]
             finalizers = [*(raw["metadata"].get("finalizers") or []), kind.finalizer]
             try:
@@ -101,7 +102,7 @@ class OrderActivities:
                 update={"finalized": True, "resource_version": live["metadata"]["resourceVersion"]}
             )
             admission = await self._with_children(ref, admission.model_copy(update={"order": order, "begun": True}))
-            admission = await self._with_lockouts(ref, admission, lockouts)
+            admission = await self._with_revoke_requests(ref, admission, revoke_requests)
             if admission.refused or admission.trouble:
                 # No step runs. If the order vanishes now, its teardown must not remove what an earlier order has left.
                 return _with_order(admission, owns_nothing=True)
@@ -236,7 +237,7 @@ class OrderActivities:
         return removal.due or removal.remaining != wait.left or removal.blockers != wait.verdicts
 
     async def _order_has_changed(self, wait: PollInput) -> bool:
-        admission, _, _, lockouts = await self._reader.read_with_gates(wait.ref)
+        admission, _, _, revoke_requests = await self._reader.read_with_gates(wait.ref)
         order = admission.order
         if not _is_order_unchanged(admission, wait, LifecycleState.PRESENT):
             return True
@@ -253,7 +254,7 @@ class OrderActivities:
                 return True
         if collided := (await self._with_prefix_owner(wait.ref, admission, is_poll=True)).refused:
             return collided != wait.verdicts
-        if lockouts:
+        if revoke_requests:
             return not order.paused
         result = await self._runner.check(StepInput(ref=wait.ref, order=order, plane=admission.plane))
         if result.outcome.verdicts != wait.verdicts:
@@ -275,22 +276,27 @@ class OrderActivities:
             return await self._with_prefix_owner(ref, checked)
         return await self._with_children(ref, checked)
 
-    async def _with_lockouts(
-        self, ref: OrderRef, admission: AdmissionResult, lockouts: Sequence[Lockout]
+    async def _with_revoke_requests(
+        self, ref: OrderRef, admission: AdmissionResult, revoke_requests: Sequence[RevokeRequest]
     ) -> AdmissionResult:
-        """Undoes the lockouts of an order that has returned, and rejects the order until that is done.
+        """Undoes the revoke requests of an order that has returned, and rejects the order until that is done.
 
         Call it last, because the order must have passed every other gate, including that of its namespace's UID.
         """
-        if not lockouts or admission.refused or admission.trouble or admission.state is not LifecycleState.PRESENT:
+        if (
+            not revoke_requests
+            or admission.refused
+            or admission.trouble
+            or admission.state is not LifecycleState.PRESENT
+        ):
             return admission
         now = datetime.now(UTC)
-        # The worker deletes a Lease without a report by itself, because that lockout has not begun.
-        for lockout in lockouts:
-            if lockout.report is not None and not lockout.undo and not admission.order.paused:
-                undo = lockout.model_copy(update={"undo": True, "since": now, "requested": now}).lease()
-                undo["metadata"]["uid"] = lockout.uid
-                await self._clusters.management.patch(LEASE, lockout.plane_namespace, lockout.name, undo)
+        # The worker deletes a Lease without a report by itself, because that revoke request has not begun.
+        for revoke_request in revoke_requests:
+            if revoke_request.report is not None and not revoke_request.undo and not admission.order.paused:
+                undo = revoke_request.model_copy(update={"undo": True, "since": now, "requested": now}).lease()
+                undo["metadata"]["uid"] = revoke_request.uid
+                await self._clusters.management.patch(LEASE, revoke_request.plane_namespace, revoke_request.name, undo)
                 _log.info("the order has returned, so its access is restored", extra={"order": ref.workflow_id})
         kind = self._kinds[ref.kind]
         verdicts = kind.rejection_verdicts(admission.order.spec, gates.ORDER_RETURNED)

@@ -1,4 +1,4 @@
-"""Reads an order with its ControlPlane and lockouts, and runs the gates that decide whether its steps may start."""
+"""Reads an order with its ControlPlane and revoke requests, and runs the gates that precede its steps."""
 
 import logging
 from functools import partial
@@ -6,10 +6,17 @@ from typing import Any, NamedTuple
 
 from temporalio.exceptions import ApplicationError
 
-from activities.api import gates, probed_login
-from activities.api.child import Child
-from activities.api.concurrency import run_concurrently
-from activities.api.controlplane import (
+from activities.api.children.model import Child
+from activities.api.children.removal import ChildLocation
+from activities.api.kubernetes.kinds import CONTROL_PLANE, LEASE, SECRET, Kind
+from activities.api.orders import gates
+from activities.api.orders.declaration import DeclaredKinds, OrderKind
+from activities.api.orders.identity import OrderRef, holder_of, plane_of
+from activities.api.orders.inherited import InheritedMetadata
+from activities.api.orders.requests import RESYNC_REQUESTED, ROTATE, ROTATE_NOW
+from activities.api.orders.verdict import Verdict
+from activities.api.planes import probed_login
+from activities.api.planes.controlplane import (
     PAUSED,
     ControlPlane,
     ControlPlaneRef,
@@ -17,28 +24,29 @@ from activities.api.controlplane import (
     parse_plane_for_namespace,
     without_namespace_lists,
 )
-from activities.api.decision import fingerprint, parse_child
-from activities.api.declaration import DeclaredKinds, OrderKind
-from activities.api.inherited import InheritedMetadata
-from activities.api.kinds import CONTROL_PLANE, LEASE, SECRET, Kind
-from activities.api.lockout import NAMESPACE_LABEL, Lockout, LockoutPhase, lease_name, order_lease_name, spec_version
-from activities.api.order import OrderRef, holder_of, plane_of
-from activities.api.owners import order_labels
-from activities.api.payloads import AdmissionResult, LifecycleState, ObservedOrder, StepInput
-from activities.api.removal import ChildLocation
-from activities.api.requests import RESYNC_REQUESTED, ROTATE, ROTATE_NOW
+from activities.api.revoke.owners import order_labels
+from activities.api.revoke.request import (
+    NAMESPACE_LABEL,
+    RevokePhase,
+    RevokeRequest,
+    lease_name,
+    order_lease_name,
+    spec_version,
+)
+from activities.api.specs.mariadbdatabase import REFRESH
+from activities.api.steps.concurrency import run_concurrently
+from activities.api.steps.decision import fingerprint, parse_child
+from activities.api.steps.payloads import AdmissionResult, LifecycleState, ObservedOrder, StepInput
 from activities.api.validation.order import ValidatedOrder, is_addressable, validate_order
-from activities.api.verdict import Verdict
 from activities.clients.errors import ClusterError, NotServed
 from activities.clients.kube import namespaces
 from activities.clients.kube.cluster import Cluster, Object
 from activities.clients.kube.clusters import BadKubeconfig, Clusters, UnregisteredCluster
-from activities.engine.claims import ChildPrefix
+from activities.engine.child_prefixes import ChildPrefix
 from activities.engine.cluster_names import ClusterNames
 from activities.engine.context import StepOptions
 from activities.engine.errors import will_be_retried
 from activities.engine.status import has_run_steps, used_status
-from activities.kinds.mariadbdatabase.spec import REFRESH
 
 _log = logging.getLogger(__name__)
 
@@ -94,13 +102,16 @@ def with_rotation(order: ObservedOrder, kind: OrderKind, raw: Object) -> Observe
     return order.model_copy(update={"replaces": name, "revokes": name == rotate_now})
 
 
-def with_lifted_pause(admission: AdmissionResult, lockouts: list[Lockout]) -> AdmissionResult:
-    """Ignores an order's pause while a lockout is undone, because the lockout has ignored the pause too.
+def with_lifted_pause(admission: AdmissionResult, revoke_requests: list[RevokeRequest]) -> AdmissionResult:
+    """Ignores an order's pause while a revoke request is undone, because the revoke request has ignored the pause too.
 
     This applies only to a spec that was fully provisioned before, because the pause may be holding back an edit.
     """
     version = spec_version(admission.order.uid, admission.order.generation)
-    if not any(lockout.phase is LockoutPhase.RESTORING and version in lockout.intact for lockout in lockouts):
+    if not any(
+        revoke_request.phase is RevokePhase.RESTORING and version in revoke_request.intact
+        for revoke_request in revoke_requests
+    ):
         return admission
     return admission.model_copy(update={"order": admission.order.model_copy(update={"paused": "", "restoring": True})})
 
@@ -134,42 +145,47 @@ async def plane_of_tenant(
     return probed_login.with_verified_credential(plane, probed_login.record_from_lease(lease))
 
 
-# -- lockouts ----------------------------------------------------------------------------------------------------------
-# Finds the lockouts of an order.
+# -- revoke requests ---------------------------------------------------------------------------------------------------
+# Finds the revoke requests of an order.
 #
-# The requests are sent after the admission was scheduled, and the watcher signals the orders after a lockout's change.
-# So no order stays admitted on an outdated read, as it could with a cache.
+# The requests are sent after the admission was scheduled, and the watcher signals the orders after a revoke request's
+# change. So no order stays admitted on an outdated read, as it could with a cache.
 
 
-class LockoutReader:
+class RevokeRequestReader:
     def __init__(self, clusters: Clusters, kinds: DeclaredKinds, cluster_names: ClusterNames) -> None:
         self._clusters = clusters
         self._kinds = kinds
         self._cluster_names = cluster_names
 
-    async def read(self, ref: OrderRef, order: ObservedOrder, plane: ControlPlane | None) -> list[Lockout]:
-        """Returns the lockouts of the order and its namespace. A target cluster can have them under each name."""
+    async def read(self, ref: OrderRef, order: ObservedOrder, plane: ControlPlane | None) -> list[RevokeRequest]:
+        """Returns the revoke requests of the order and its namespace. A target cluster has them under each name."""
         if plane is None or ref.kind == CONTROL_PLANE.kind:
             return []
         if ref.cluster:
-            return [lockout.of_plane(plane.metadata.name) for lockout in await self._read_target_lockouts(ref, plane)]
+            return [
+                revoke_request.of_plane(plane.metadata.name)
+                for revoke_request in await self._read_target_revoke_requests(ref, plane)
+            ]
         names = [lease_name(plane.namespace, ref.namespace, "")]
         if self._kinds[ref.kind].cutoffs and not order.was_ready:
             # An order cannot be Ready once its access is revoked, so only the others need this request.
             names.append(order_lease_name(plane.namespace, ref))
         reads = self._clusters.management.reads
         leases = await run_concurrently(*(reads.since_scheduled(LEASE, plane.namespace, name) for name in names))
-        lockouts = filter(None, map(Lockout.parse, filter(None, leases)))
-        return [lockout.of_plane(plane.metadata.name) for lockout in lockouts]
+        revoke_requests = filter(None, map(RevokeRequest.parse, filter(None, leases)))
+        return [revoke_request.of_plane(plane.metadata.name) for revoke_request in revoke_requests]
 
-    async def _read_target_lockouts(self, ref: OrderRef, plane: ControlPlane) -> list[Lockout]:
+    async def _read_target_revoke_requests(self, ref: OrderRef, plane: ControlPlane) -> list[RevokeRequest]:
         listed = await self._clusters.management.list(LEASE, plane.namespace, labels={NAMESPACE_LABEL: ref.namespace})
-        parsed = filter(None, map(Lockout.parse, listed["items"]))
-        lockouts = [lockout for lockout in parsed if lockout.cluster and lockout.includes(ref)]
-        if all(lockout.cluster == ref.cluster for lockout in lockouts):
-            return lockouts
+        parsed = filter(None, map(RevokeRequest.parse, listed["items"]))
+        revoke_requests = [
+            revoke_request for revoke_request in parsed if revoke_request.cluster and revoke_request.includes(ref)
+        ]
+        if all(revoke_request.cluster == ref.cluster for revoke_request in revoke_requests):
+            return revoke_requests
         names = await self._cluster_names.of_namespace(plane.namespace, ref.namespace, ref.cluster)
-        return [lockout for lockout in lockouts if lockout.cluster in names]
+        return [revoke_request for revoke_request in revoke_requests if revoke_request.cluster in names]
 
 
 # -- validation --------------------------------------------------------------------------------------------------------
@@ -348,13 +364,13 @@ class OrderReadResult(NamedTuple):
     """An order as it was read, with its body and its cluster. Those two are None if the order counts as gone.
 
     raw       the body, for updating the order. Read its values from `admission.order`, which is validated
-    lockouts  those that have revoked the access of only this order, while it was gone. `admission` ignores them
+    revoke requests  those that have revoked the access of only this order, while it was gone. `admission` ignores them
     """
 
     admission: AdmissionResult
     raw: Object | None = None
     order_cluster: Cluster | None = None
-    lockouts: tuple[Lockout, ...] = ()
+    revoke_requests: tuple[RevokeRequest, ...] = ()
 
 
 class AdmissionReader:
@@ -367,7 +383,7 @@ class AdmissionReader:
         self._kinds = kinds
         self._cluster_names = cluster_names
         self._validator = OrderValidator(clusters, kinds, cluster_names, options)
-        self._lockouts = LockoutReader(clusters, kinds, cluster_names)
+        self._revoke_requests = RevokeRequestReader(clusters, kinds, cluster_names)
         self._namespaces = namespaces.NamespaceUidCache()
 
     async def _read_order(self, ref: OrderRef) -> OrderReadResult:
@@ -416,7 +432,7 @@ class AdmissionReader:
         return with_plane_pause(admission.model_copy(update={"plane": plane}))
 
     async def read_with_gates(self, ref: OrderRef) -> OrderReadResult:
-        """Reads the order. Unless it is deleted, also reads its plane and lockouts, and runs the gates."""
+        """Reads the order. Unless it is deleted, also reads its plane and revoke requests, and runs the gates."""
         admission, raw, order_cluster, _ = await self._read_order(ref)
         if raw is None or order_cluster is None or admission.state is LifecycleState.DELETING:
             return OrderReadResult(admission, raw, order_cluster)
@@ -428,15 +444,15 @@ class AdmissionReader:
             admission = admission.model_copy(update={"plane": await self._read_plane(ref, order)})
             # Skip these reads if the namespace is not assigned. Such an order is frozen, and must
             # not cause more requests.
-            lockouts: list[Lockout] = []
+            revoke_requests: list[RevokeRequest] = []
             plane = admission.plane
             if kind.check_assignment(ref, order.plane_key, plane) is None:
                 reads: list[Any] = await run_concurrently(
-                    self._lockouts.read(ref, order, plane),
+                    self._revoke_requests.read(ref, order, plane),
                     self._namespace_uid(ref, order, order_cluster),
                     self._validator.confirm_plane(ref, raw, order, plane),
                 )
-                lockouts, namespace_uid, order = reads
+                revoke_requests, namespace_uid, order = reads
                 order = order.model_copy(update={"namespace_uid": namespace_uid})
                 plane = await self._validator.plane_for(ref, order, plane)
                 admission = admission.model_copy(update={"order": order, "plane": plane})
@@ -444,8 +460,12 @@ class AdmissionReader:
             if will_be_retried(error):
                 raise
             return OrderReadResult(admission.model_copy(update={"trouble": str(error)}), raw, order_cluster)
-        admission = self._apply_gates(ref, admission, [lockout for lockout in lockouts if not lockout.order])
-        own = tuple(lockout for lockout in lockouts if lockout.order and lockout.is_closed)
+        admission = self._apply_gates(
+            ref, admission, [revoke_request for revoke_request in revoke_requests if not revoke_request.order]
+        )
+        own = tuple(
+            revoke_request for revoke_request in revoke_requests if revoke_request.order and revoke_request.is_closed
+        )
         return OrderReadResult(admission, raw, order_cluster, own)
 
     async def _namespace_uid(self, ref: OrderRef, order: ObservedOrder, order_cluster: Cluster) -> str:
@@ -455,10 +475,12 @@ class AdmissionReader:
             return ""
         return await self._namespaces.uid(order_cluster, ref, order.uid)
 
-    def _apply_gates(self, ref: OrderRef, admission: AdmissionResult, lockouts: list[Lockout]) -> AdmissionResult:
+    def _apply_gates(
+        self, ref: OrderRef, admission: AdmissionResult, revoke_requests: list[RevokeRequest]
+    ) -> AdmissionResult:
         """Runs the gates, and sets `refused` for the first that fails."""
         kind = self._kinds[ref.kind]
-        if closed := next((lockout for lockout in lockouts if lockout.is_closed), None):
+        if closed := next((revoke_request for revoke_request in revoke_requests if revoke_request.is_closed), None):
             return self._rejected(ref, admission, gates.access_revoked_failure(ref, closed))
         gate = gates.check_spec(admission.order.invalid) or kind.check_assignment(
             ref, admission.order.plane_key, admission.plane
@@ -467,7 +489,7 @@ class AdmissionReader:
             # Apply the ControlPlane's gates and pause only to an assigned namespace, because they would reveal to other
             # namespaces that the ControlPlane exists.
             gate = kind.check_gates(admission.plane)
-            admission = with_plane_pause(with_lifted_pause(admission, lockouts))
+            admission = with_plane_pause(with_lifted_pause(admission, revoke_requests))
         return admission if gate is None else self._rejected(ref, admission, gate)
 
     def _rejected(self, ref: OrderRef, admission: AdmissionResult, gate: gates.GateFailure) -> AdmissionResult:

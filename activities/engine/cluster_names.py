@@ -10,17 +10,17 @@ from typing import NamedTuple
 
 from pydantic import ValidationError
 
-from activities.api import gates
-from activities.api.concurrency import run_concurrently
-from activities.api.controlplane import ControlPlane
-from activities.api.declaration import DeclaredKinds
-from activities.api.kinds import LEASE, Kind
-from activities.api.naming import order_from_labels
-from activities.api.order import OrderRef, holder_of
-from activities.api.owners import namespace_label, order_labels
-from activities.api.payloads import ObservedOrder
+from activities.api.children.naming import order_from_labels
+from activities.api.kubernetes.kinds import LEASE, Kind
+from activities.api.orders import gates
+from activities.api.orders.declaration import DeclaredKinds
+from activities.api.orders.identity import OrderRef, holder_of
+from activities.api.orders.verdict import FROZEN_SECONDS
+from activities.api.planes.controlplane import ControlPlane
+from activities.api.revoke.owners import namespace_label, order_labels
+from activities.api.steps.concurrency import run_concurrently
+from activities.api.steps.payloads import ObservedOrder
 from activities.api.validation.order import is_addressable
-from activities.api.verdict import FROZEN_SECONDS
 from activities.clients.errors import ClusterError, NotServed
 from activities.clients.kube.cluster import Object
 from activities.clients.kube.clusters import BadKubeconfig, Clusters, Registration, Target, UnregisteredCluster
@@ -132,7 +132,7 @@ class ClusterNames:
         )
 
     async def of_namespace(self, plane_namespace: str, namespace: str, cluster: str) -> set[str]:
-        """Returns all names of a target cluster, as a lockout of this namespace needs them.
+        """Returns all names of a target cluster, as a revoke request of this namespace needs them.
 
         `cluster` may be a previous name. This works while the cluster is unreachable, except for two registrations
         that only their common server links.

@@ -7,27 +7,28 @@ from datetime import UTC, datetime
 from functools import partial
 from typing import Protocol, Self
 
-from activities.api.child import Child
-from activities.api.children import ChildManifests
-from activities.api.controlplane import ControlPlane
-from activities.api.decision import Decision, ObjectKey, fingerprint
-from activities.api.declaration import DeclaredKinds, Inspection, OrderKind, own_claim
-from activities.api.kinds import CONTROL_PLANE, EVENT, POD, Kind
-from activities.api.ownership import OwnershipMarks
-from activities.api.payloads import STEP_DEADLINE, StepInput
-from activities.api.removal import ChildDeclaration, ChildLocation
-from activities.api.times import rfc3339
-from activities.api.verdict import REFRESH_SECONDS, Outcome
+from activities.api.children.manifests import ChildManifests
+from activities.api.children.model import Child
+from activities.api.children.ownership import OwnershipMarks
+from activities.api.children.removal import ChildDeclaration, ChildLocation
+from activities.api.kubernetes.kinds import CONTROL_PLANE, EVENT, POD, Kind
+from activities.api.orders.declaration import DeclaredKinds, Inspection, OrderKind, own_claim
+from activities.api.orders.verdict import REFRESH_SECONDS, Outcome
+from activities.api.planes.controlplane import ControlPlane
+from activities.api.steps.decision import Decision, ObjectKey, fingerprint
+from activities.api.steps.payloads import STEP_DEADLINE, StepInput
+from activities.api.text.times import rfc3339
 from activities.clients.errors import ClusterError, Conflict
 from activities.clients.kube.cluster import ClusterReader, Object
 from activities.clients.kube.clusters import ClusterReaders
 from activities.clients.openbao.sessions import OpenBao
 from activities.clients.openstack.sessions import OpenStackLogin
 from activities.engine import claims
-from activities.engine.claims import ChildPrefix
+from activities.engine.child_prefixes import ChildPrefix
+from activities.engine.decision_writer import ControllerRetries, ControllerWaker, Fill, WriteHooks
 from activities.engine.errors import ReadOnlyWrite
 from activities.engine.guard import WriteGuard
-from activities.engine.projection import ControllerRetries, ControllerWaker, Fill, Projection, WriteHooks
+from activities.engine.projection import Projection
 from activities.engine.reader import Cache, Elsewhere, Reader
 from activities.engine.writer import Writer
 

@@ -9,8 +9,8 @@ from typing import Any
 from temporalio import activity
 from temporalio.exceptions import ApplicationError, ApplicationErrorCategory
 
-from activities.api.payloads import MOVED, OPENBAO
-from activities.api.retries import RETRY
+from activities.api.steps.payloads import MOVED, OPENBAO
+from activities.api.temporal.retries import RETRY
 from activities.clients.errors import ClusterError, ClusterOutage, OpenBaoError, Overloaded, StepError
 
 _log = logging.getLogger(__name__)

@@ -17,14 +17,14 @@ from temporalio import activity
 from temporalio.client import AsyncActivityCancelledError
 from temporalio.service import RPCError
 
-from activities.api.concurrency import run_concurrently
-from activities.api.controlplane import ControlPlane, is_paused, parse_plane_for_namespace
-from activities.api.kinds import CONTROL_PLANE, Kind
-from activities.api.order import OrderRef
-from activities.api.payloads import STEP_DEADLINE
-from activities.api.requests import ROTATE_NOW
+from activities.api.kubernetes.kinds import CONTROL_PLANE, Kind
+from activities.api.orders.identity import OrderRef
+from activities.api.orders.requests import ROTATE_NOW
+from activities.api.planes.controlplane import ControlPlane, is_paused, parse_plane_for_namespace
+from activities.api.steps.concurrency import run_concurrently
+from activities.api.steps.payloads import STEP_DEADLINE
 from activities.clients.kube.cluster import ClusterReader, Object
-from activities.engine.claims import ChildPrefix, PrefixOwner
+from activities.engine.child_prefixes import ChildPrefix, PrefixOwner
 from activities.engine.errors import StepExpired, StepObsolete
 from activities.engine.writer import Writer
 
@@ -63,7 +63,7 @@ class WriteGuard:
     prefix            the order's child prefix, if it may be unclaimed. `check` then claims it
     """
 
-    is_lockout: ClassVar[bool] = False
+    is_cutoff: ClassVar[bool] = False
 
     def __init__(
         self,

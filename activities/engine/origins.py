@@ -1,6 +1,6 @@
 """Keeps an order from taking over the children or the schema of an earlier namespace with the same name.
 
-`activities.api.origin` describes the records. A new order is recorded when it claims its child prefix. An order
+`activities.api.orders.origin` describes the records. A new order is recorded when it claims its child prefix. An order
 that finds children, or was provisioned by an earlier release, is recorded here. A recorded order is never rejected, so
 each worker checks it only once. The steps of a RabbitMQVhost check a retained vhost, because that needs the broker.
 """
@@ -13,17 +13,17 @@ from typing import NamedTuple
 
 from pydantic import ValidationError
 
-from activities.api import origin
-from activities.api.declaration import DeclaredKinds
-from activities.api.kinds import LEASE
-from activities.api.order import holder_of
-from activities.api.origin import NamespaceIdentity, Origin
-from activities.api.payloads import ObservedOrder, StepInput
+from activities.api.kubernetes.kinds import LEASE
+from activities.api.orders import origin
+from activities.api.orders.declaration import DeclaredKinds
+from activities.api.orders.identity import holder_of
+from activities.api.orders.origin import NamespaceIdentity, Origin
+from activities.api.steps.payloads import ObservedOrder, StepInput
 from activities.clients.errors import ClusterError
 from activities.clients.kube import namespaces
 from activities.clients.kube.cluster import Object
 from activities.clients.kube.clusters import Clusters
-from activities.engine.claims import ChildPrefix, PrefixOwner
+from activities.engine.child_prefixes import ChildPrefix, PrefixOwner
 from activities.engine.status import has_run_steps
 
 _log = logging.getLogger(__name__)

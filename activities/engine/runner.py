@@ -11,11 +11,12 @@ from opentelemetry import metrics
 from temporalio import activity
 from temporalio.exceptions import ApplicationError, ApplicationErrorCategory
 
-from activities.api.conditions import READY, is_reported_true
-from activities.api.controlplane import ControlPlane
-from activities.api.decision import Decision
-from activities.api.declaration import ConditionType, Inspector, OrderKind, Rotation
-from activities.api.payloads import (
+from activities.api.orders.conditions import READY, is_reported_true
+from activities.api.orders.declaration import ConditionType, Inspector, OrderKind, Rotation
+from activities.api.orders.verdict import Outcome
+from activities.api.planes.controlplane import ControlPlane
+from activities.api.steps.decision import Decision
+from activities.api.steps.payloads import (
     START_TO_CLOSE,
     InspectionInput,
     InspectionResult,
@@ -24,7 +25,6 @@ from activities.api.payloads import (
     RotationRequest,
     StepInput,
 )
-from activities.api.verdict import Outcome
 from activities.clients import slots
 from activities.clients.kube.clusters import Clusters
 from activities.clients.openbao.sessions import OpenBao

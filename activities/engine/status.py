@@ -6,11 +6,11 @@ workflow keeps it like any other condition, and `report` replaces it with the st
 
 import json
 
-from activities.api.commands import shorten
-from activities.api.conditions import READY, WORKLOADS_CURRENT
-from activities.api.declaration import OrderKind
-from activities.api.payloads import ObservedOrder
-from activities.api.requests import LAST_RESYNC
+from activities.api.orders.conditions import READY, WORKLOADS_CURRENT
+from activities.api.orders.declaration import OrderKind
+from activities.api.orders.requests import LAST_RESYNC
+from activities.api.steps.payloads import ObservedOrder
+from activities.api.text.commands import shorten
 from activities.clients.kube.cluster import Object
 
 FOREIGN = {"type": "c5c3.io/foreign-conditions", "status": "Unknown"}

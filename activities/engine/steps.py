@@ -13,8 +13,8 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any, ClassVar, Protocol, overload
 
-from activities.api.decision import Decision
-from activities.api.declaration import (
+from activities.api.children.removal import ControllerPolicy, RemovalDecision
+from activities.api.orders.declaration import (
     AccessCutoff,
     ConditionType,
     DeclaredKinds,
@@ -23,8 +23,11 @@ from activities.api.declaration import (
     RetentionCheck,
     Rotation,
 )
-from activities.api.lockout import Lockout
-from activities.api.payloads import (
+from activities.api.orders.verdict import Outcome, Verdict
+from activities.api.revoke.progress import CutoffProgress
+from activities.api.revoke.request import RevokeRequest
+from activities.api.steps.decision import Decision
+from activities.api.steps.payloads import (
     FINISHED,
     AdmissionResult,
     InspectionInput,
@@ -32,8 +35,6 @@ from activities.api.payloads import (
     RemovalOutcome,
     StepInput,
 )
-from activities.api.removal import ControllerPolicy, LockoutProgress, RemovalDecision
-from activities.api.verdict import Outcome, Verdict
 from activities.engine.cluster_names import may_have_children
 from activities.engine.context import StepContext
 from activities.engine.projection import Projection
@@ -156,7 +157,7 @@ def compensations_of(kind: OrderKind) -> list[Compensation]:
 InspectorFunction = Callable[[StepContext, InspectionInput], Awaitable[InspectionResult]]
 RotationFunction = Callable[[StepContext, int], Awaitable[None]]
 """Requests the credential that follows this generation."""
-CutoffFunction = Callable[[StepContext, Lockout], Awaitable[LockoutProgress]]
+CutoffFunction = Callable[[StepContext, RevokeRequest], Awaitable[CutoffProgress]]
 RetentionFunction = Callable[[StepContext], Awaitable[bool]]
 ControllerFunction = Callable[[StepContext, Projection], Awaitable[None]]
 """Reads what a controller's policy needs for a removal, beyond the order's own children."""

@@ -21,20 +21,20 @@ from dataclasses import replace
 from http import HTTPStatus
 from typing import Any
 
-from activities.api import gates
-from activities.api.concurrency import run_concurrently
-from activities.api.conditions import READY, false_condition_types, is_reported_true
-from activities.api.decision import ObjectKey
-from activities.api.declaration import DeclaredKinds
-from activities.api.payloads import FINISHED, RemovalOutcome
-from activities.api.removal import ChildDeclaration, RemovalDecision, decide_removal
-from activities.api.verdict import DELETING, Verdict, not_ready
+from activities.api.children.removal import ChildDeclaration, RemovalDecision, decide_removal
+from activities.api.orders import gates
+from activities.api.orders.conditions import READY, false_condition_types, is_reported_true
+from activities.api.orders.declaration import DeclaredKinds
+from activities.api.orders.verdict import DELETING, Verdict, not_ready
+from activities.api.steps.concurrency import run_concurrently
+from activities.api.steps.decision import ObjectKey
+from activities.api.steps.payloads import FINISHED, RemovalOutcome
 from activities.clients.errors import ClusterError
 from activities.engine import claims
-from activities.engine.claims import PrefixOwner
+from activities.engine.blockers import check_deletion_blockers
+from activities.engine.child_prefixes import PrefixOwner
 from activities.engine.context import StepContext
 from activities.engine.errors import StepExpired, best_effort_cleanup
-from activities.engine.references import check_deletion_blockers
 from activities.engine.steps import FUNCTIONS, compensations_of
 
 _log = logging.getLogger(__name__)

@@ -36,7 +36,7 @@ from temporalio.worker import (
     WorkflowOutboundInterceptor,
 )
 
-from activities.api.payloads import ADMIT, EXAMINE, FINISHING
+from activities.api.steps.payloads import ADMIT, EXAMINE, FINISHING
 from activities.clients.slots import BackendSlots, RunningActivity
 
 _RECHECK_SECONDS = 0.5

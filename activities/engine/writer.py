@@ -8,8 +8,8 @@ from collections.abc import Awaitable, Callable, Collection, Mapping
 from dataclasses import dataclass, replace
 from typing import Any, cast
 
-from activities.api.kinds import Kind
-from activities.api.openbao import Role
+from activities.api.kubernetes.kinds import Kind
+from activities.api.planes.openbao import Role
 from activities.clients.kube.cluster import Cluster, ClusterReader, Object
 from activities.clients.openbao.sessions import Session, SessionReader
 from activities.clients.openstack.sessions import AdminSession, OpenStack, OpenStackLogin

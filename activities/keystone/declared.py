@@ -2,17 +2,17 @@
 
 from collections.abc import Callable, Iterator
 
-from activities.api import kinds
-from activities.api.child import Child
-from activities.api.controlplane import ControlPlane
-from activities.api.declaration import AccessCutoff, Claims, ConditionType, Inspection, Inspector
-from activities.api.gates import Location, PlaneRequirements, check_admin_credential
-from activities.api.kinds import KORC_ENDPOINT, KORC_SERVICE
-from activities.api.removal import ChildDeclaration
-from activities.keystone import findings, resync
+from activities.api.children.model import Child
+from activities.api.children.removal import ChildDeclaration
+from activities.api.kubernetes import kinds
+from activities.api.kubernetes.kinds import KORC_ENDPOINT, KORC_SERVICE
+from activities.api.orders.declaration import AccessCutoff, Claims, ConditionType, Inspection, Inspector
+from activities.api.orders.gates import Location, PlaneRequirements, check_admin_credential
+from activities.api.planes.controlplane import ControlPlane
+from activities.keystone.deletion.policy import KORC, KORC_SECRETS
+from activities.keystone.lookups import drift, findings
 from activities.keystone.membership import KEEPS_PASSWORD
 from activities.keystone.messages import describe_unstorable
-from activities.keystone.removal import KORC, KORC_SECRETS
 
 # -- children and ControlPlane -----------------------------------------------------------------------------------------
 # Declares what the Keystone kinds share: the kinds of their children, and their use of the plane.
@@ -32,7 +32,7 @@ PROJECTS = ChildDeclaration(kinds.KORC_PROJECT, controller=KORC)
 DOMAINS = ChildDeclaration(kinds.KORC_DOMAIN, controller=KORC)
 SECRETS = ChildDeclaration(kinds.SECRET, controller=KORC_SECRETS)
 PROOFS = (ROLES, DOMAINS)
-"""The kinds of the imports that show that Keystone answers (`activities.keystone.lookup`)."""
+"""The kinds of the imports that show that Keystone answers (`activities.keystone.lookups.existence`)."""
 
 _DATABASE = (
     "infrastructure",
@@ -66,7 +66,7 @@ FOR_LOGINS = PlaneRequirements(
 KEYSTONE = Inspector(
     "ask_keystone",
     "ask Keystone",
-    is_probe=resync.is_probe,
+    is_probe=drift.is_probe,
     has_finding=findings.has_finding,
     spec_hint=describe_unstorable,
     inspected_reasons=KEEPS_PASSWORD,
@@ -97,9 +97,9 @@ def keystone_inspection(
 
 
 # -- cutoffs -----------------------------------------------------------------------------------------------------------
-# Declares the cutoffs that the Keystone kinds share. A cutoff is one thing that a lockout does to an order.
+# Declares the cutoffs that the Keystone kinds share. A cutoff is one thing that a revoke request does to an order.
 #
-# Their functions are in `activities/keystone/steps/cutoffs.py`.
+# Their functions are in `activities/revoke/cutoffs/keystone.py`.
 
 DISABLE_USER = AccessCutoff("disable its user", kinds.KORC_USER, runs_first=True)
 """Runs first, because Keystone then rejects all of the user's credentials at once."""
@@ -114,6 +114,6 @@ DISABLE_ENDPOINTS = AccessCutoff("disable its endpoints", kinds.KORC_ENDPOINT, f
 DISABLE_PROJECT = AccessCutoff(
     "disable its project if the order created it",
     kinds.KORC_PROJECT,
-    applies=lambda lockout: lockout.covers_projects,
+    applies=lambda revoke_request: revoke_request.covers_projects,
     for_orphans=False,
 )

@@ -5,11 +5,11 @@ from collections.abc import Iterator, Mapping
 from copy import deepcopy
 from typing import Any
 
-from activities.api.child import Child
-from activities.api.kinds import KORC_SERVICE
-from activities.api.payloads import StepInput
-from activities.api.references import Spec, name_at
-from activities.kinds.keystoneservice.spec import KeystoneServiceSpec
+from activities.api.children.model import Child
+from activities.api.kubernetes.kinds import KORC_SERVICE
+from activities.api.orders.references import Spec, name_at
+from activities.api.specs.keystoneservice import KeystoneServiceSpec
+from activities.api.steps.payloads import StepInput
 
 # -- commands ----------------------------------------------------------------------------------------------------------
 # Builds the commands that a message suggests for Keystone requests that the `openstack` CLI cannot send.

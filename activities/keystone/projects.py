@@ -3,16 +3,17 @@
 from collections.abc import Iterable
 from shlex import join, quote
 
-from activities.api.child import Child
-from activities.api.controlplane import BUILT_IN_SERVICES, ControlPlane
-from activities.api.decision import Observed
-from activities.api.kinds import KORC_PROJECT
-from activities.api.naming import keystone_name_key
-from activities.api.order import OrderRef
-from activities.api.payloads import StepInput
-from activities.api.plane_spec import AllowedProject, NamespaceAssignment, QuotaValues
-from activities.api.prefixes import is_prefix
-from activities.keystone import adoption, lookup
+from activities.api.children.model import Child
+from activities.api.children.naming import keystone_name_key
+from activities.api.kubernetes.kinds import KORC_PROJECT
+from activities.api.orders.identity import OrderRef
+from activities.api.planes.controlplane import BUILT_IN_SERVICES, ControlPlane
+from activities.api.planes.plane_spec import AllowedProject, NamespaceAssignment, QuotaValues
+from activities.api.planes.prefixes import is_prefix
+from activities.api.steps.decision import Observed
+from activities.api.steps.payloads import StepInput
+from activities.keystone.children import adoption
+from activities.keystone.lookups import existence
 
 # -- projects ----------------------------------------------------------------------------------------------------------
 # Answers questions about a KeystoneProject's child and about the plane's consent, for every kind that uses a project.
@@ -76,7 +77,7 @@ def _is_in_use(child: Child) -> bool:
         # Count this import even while it is being deleted, because an order with `existing: true` guarantees that the
         # project is kept.
         return True
-    return not child.deleting and not child.metadata.name.endswith(lookup.PROBE)
+    return not child.deleting and not child.metadata.name.endswith(existence.PROBE)
 
 
 def _imports_project(child: Child, project: Child) -> bool:

@@ -2,13 +2,14 @@
 
 from dataclasses import replace
 
-from activities.api.child import Child
-from activities.api.children import ChildState, Phase
-from activities.api.decision import Body, Observed, WriteOperation, write
-from activities.api.kinds import KORC_GROUP
-from activities.api.ownership import OwnershipMarks
-from activities.keystone import findings, korc
-from activities.keystone.child import decide_child
+from activities.api.children.model import Child
+from activities.api.children.ownership import OwnershipMarks
+from activities.api.children.state import ChildState, Phase
+from activities.api.kubernetes.kinds import KORC_GROUP
+from activities.api.steps.decision import Body, Observed, WriteOperation, write
+from activities.keystone import korc
+from activities.keystone.children.lifecycle import decide_child
+from activities.keystone.lookups import findings
 
 NO_LOGINS = (
     "ordered users and credentials cannot access any project, because K-ORC lacks RoleAssignment and so cannot grant"

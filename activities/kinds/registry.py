@@ -2,7 +2,7 @@
 
 from collections.abc import Collection
 
-from activities.api.declaration import DeclaredKinds
+from activities.api.orders.declaration import DeclaredKinds
 from activities.kinds.controlplane import kind as controlplane
 from activities.kinds.credentialrotation import kind as credentialrotation
 from activities.kinds.keystoneapplicationcredential import kind as keystoneapplicationcredential

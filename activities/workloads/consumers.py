@@ -14,9 +14,9 @@ from datetime import UTC, datetime
 from itertools import islice
 from posixpath import normpath
 
-from activities.api.kinds import POD
-from activities.api.secret import secret_name
-from activities.api.times import parse_rfc3339
+from activities.api.kubernetes.kinds import POD
+from activities.api.kubernetes.secret import secret_name
+from activities.api.text.times import parse_rfc3339
 from activities.clients.errors import ListTooLarge
 from activities.clients.kube.cluster import ClusterReader, Object
 

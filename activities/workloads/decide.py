@@ -10,7 +10,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from datetime import datetime, timedelta
 from typing import Any, NamedTuple
 
-from activities.api.kinds import POD, POD_CONTROLLERS
+from activities.api.kubernetes.kinds import POD, POD_CONTROLLERS
 from activities.workloads import replacements
 from activities.workloads.consumers import EVICT, Owner, Pod
 from activities.workloads.replacements import EvictionResult, Progress

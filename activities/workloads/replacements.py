@@ -11,20 +11,20 @@ from typing import Any, Self
 
 from pydantic import Field
 
-from activities.api.conditions import (
+from activities.api.kubernetes.kinds import MARIADB_DATABASE
+from activities.api.kubernetes.meta import Model
+from activities.api.orders.conditions import (
     READY,
     WORKLOADS_CURRENT,
     false_condition_types,
     is_reported_true,
     stored_condition,
 )
-from activities.api.declaration import OrderKind
-from activities.api.kinds import MARIADB_DATABASE
-from activities.api.meta import Model
-from activities.api.payloads import Activity, ObservedOrder
-from activities.api.rotation import Schedule, Time, application_credential_of, credential_of, whole_seconds
-from activities.api.times import parse_rfc3339, rfc3339
-from activities.api.verdict import Verdict
+from activities.api.orders.declaration import OrderKind
+from activities.api.orders.rotation import Schedule, Time, application_credential_of, credential_of, whole_seconds
+from activities.api.orders.verdict import Verdict
+from activities.api.steps.payloads import Activity, ObservedOrder
+from activities.api.text.times import parse_rfc3339, rfc3339
 from activities.delivery.secret import DELIVERY_READY
 
 FIELD = "workloads"

@@ -8,13 +8,13 @@ from datetime import UTC, datetime, timedelta
 
 from temporalio import activity
 
-from activities.api.concurrency import run_concurrently
-from activities.api.conditions import WORKLOADS_CURRENT, stored_condition
-from activities.api.decision import fingerprint
-from activities.api.kinds import EVENT, LEASE, POD
-from activities.api.payloads import StepInput
-from activities.api.rotation import whole_seconds
-from activities.api.secret import secret_name
+from activities.api.kubernetes.kinds import EVENT, LEASE, POD
+from activities.api.kubernetes.secret import secret_name
+from activities.api.orders.conditions import WORKLOADS_CURRENT, stored_condition
+from activities.api.orders.rotation import whole_seconds
+from activities.api.steps.concurrency import run_concurrently
+from activities.api.steps.decision import fingerprint
+from activities.api.steps.payloads import StepInput
 from activities.clients.errors import ClusterError, Conflict
 from activities.clients.kube.cluster import Object
 from activities.engine import claims

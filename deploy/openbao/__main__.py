@@ -18,9 +18,9 @@ from typing import Any
 import click
 from click import Argument, Option, Parameter
 
-from activities.api.openbao import tenant_store
+from activities.api.planes.openbao import tenant_store
 from activities.clients import text_files
-from activities.delivery.database_engine import InvalidSetup
+from activities.mariadb.database_engine import InvalidSetup
 from deploy.openbao import connecting
 from deploy.openbao.bootstrap import Bootstrap, BootstrapError, Reviewer
 from deploy.openbao.kubernetes import Cluster, read_database_tenant

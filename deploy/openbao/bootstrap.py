@@ -13,9 +13,9 @@ import hvac
 import requests
 from requests.adapters import HTTPAdapter
 
-from activities.api.openbao import TENANT
+from activities.api.planes.openbao import TENANT
 from activities.clients.openbao.connection import read_own_writes
-from activities.delivery.database_engine import DatabaseTenant
+from activities.mariadb.database_engine import DatabaseTenant
 from deploy.openbao import extras, layout
 
 

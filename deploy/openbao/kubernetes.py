@@ -13,8 +13,8 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import Any
 
-from activities.api.controlplane import ControlPlane
-from activities.delivery.database_engine import DatabaseTenant, build_database_tenant, ca_secret_name, managed_database
+from activities.api.planes.controlplane import ControlPlane
+from activities.mariadb.database_engine import DatabaseTenant, build_database_tenant, ca_secret_name, managed_database
 from deploy.openbao.bootstrap import BootstrapError
 
 Object = dict[str, Any]

@@ -7,8 +7,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from activities.api.openbao import TENANT
-from activities.delivery.database_engine import DatabaseTenant
+from activities.api.planes.openbao import TENANT
+from activities.mariadb.database_engine import DatabaseTenant
 
 POLICIES = Path(__file__).parent / "policies"
 # Placeholder in policies for the accessor that OpenBao generates for the kubernetes/management mount.

@@ -13,8 +13,8 @@ import subprocess
 import sys
 import time
 
-from activities.api.controlplane import ControlPlane
-from activities.api.kinds import CONTROL_PLANE
+from activities.api.kubernetes.kinds import CONTROL_PLANE
+from activities.api.planes.controlplane import ControlPlane
 from activities.clients.kube.clusters import connect_management
 from deploy.local import kube, stack
 from deploy.local.keystone_api import KeystoneAPI

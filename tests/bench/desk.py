@@ -11,15 +11,16 @@ from contextlib import AbstractAsyncContextManager, AsyncExitStack, asynccontext
 from types import TracebackType
 from typing import Self
 
-from activities.api.child import Child
-from activities.api.controlplane import ControlPlane
-from activities.api.decision import parse_child
-from activities.api.kinds import CONTROL_PLANE, KEYSTONE_PROJECT, KORC_PROJECT, LEASE, SECRET, Kind
-from activities.api.order import OrderRef
+from activities.api.children.model import Child
+from activities.api.kubernetes.kinds import CONTROL_PLANE, KEYSTONE_PROJECT, KORC_PROJECT, LEASE, SECRET, Kind
+from activities.api.orders.identity import OrderRef
+from activities.api.planes.controlplane import ControlPlane
+from activities.api.steps.decision import parse_child
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster, Object
 from activities.clients.kube.clusters import connect_management
-from activities.keystone import adoption, korc
+from activities.keystone import korc
+from activities.keystone.children import adoption
 from activities.kinds.keystoneproject import manifests
 from deploy.local import kube
 from deploy.local.part import Stack

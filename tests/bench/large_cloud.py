@@ -17,16 +17,16 @@ from typing import NamedTuple
 
 import requests
 
-from activities.api import kinds
-from activities.api.children import ChildManifests
-from activities.api.controlplane import ControlPlane
-from activities.api.kinds import Kind
-from activities.api.naming import claim_name
-from activities.api.order import OrderRef, finalizer
+from activities.api.children.manifests import ChildManifests
+from activities.api.children.naming import claim_name
+from activities.api.kubernetes import kinds
+from activities.api.kubernetes.kinds import Kind
+from activities.api.orders.identity import OrderRef, finalizer
+from activities.api.planes.controlplane import ControlPlane
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster, Object
 from activities.delivery.backup import push_spec
-from activities.keystone.child import import_manifest, managed_manifest
+from activities.keystone.children.lifecycle import import_manifest, managed_manifest
 from deploy.local import stack as stacks
 from deploy.local.part import Stack
 from deploy.local.parts import mariadb

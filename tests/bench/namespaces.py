@@ -17,9 +17,9 @@ from contextlib import asynccontextmanager
 
 from temporalio.client import Client
 
-from activities.api.controlplane import MOST_NAMESPACES
-from activities.api.kinds import CONTROL_PLANE, KEYSTONE_PROJECT, NAMESPACE, SECRET_STORE
-from activities.api.openbao import MISSING_STORES, TENANT_STORE
+from activities.api.kubernetes.kinds import CONTROL_PLANE, KEYSTONE_PROJECT, NAMESPACE, SECRET_STORE
+from activities.api.planes.controlplane import MOST_NAMESPACES
+from activities.api.planes.openbao import MISSING_STORES, TENANT_STORE
 from activities.clients.kube.cluster import Object
 from deploy.local import stack
 from deploy.local.part import Stack

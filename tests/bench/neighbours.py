@@ -7,7 +7,7 @@ import argparse
 import asyncio
 from contextlib import asynccontextmanager
 
-from activities.api.kinds import KEYSTONE_PROJECT, KEYSTONE_ROLE_ASSIGNMENT, KEYSTONE_USER
+from activities.api.kubernetes.kinds import KEYSTONE_PROJECT, KEYSTONE_ROLE_ASSIGNMENT, KEYSTONE_USER
 from deploy.local import stack
 from deploy.local.parts.planes import GROUP
 from tests.bench import history

@@ -16,9 +16,9 @@ from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from activities.api import kinds
-from activities.api.kinds import Kind
-from activities.api.requests import ROTATE
+from activities.api.kubernetes import kinds
+from activities.api.kubernetes.kinds import Kind
+from activities.api.orders.requests import ROTATE
 from activities.clients.kube.cluster import Object
 from activities.kinds.registry import ORDER_KINDS
 from deploy.local import processes, stack

@@ -4,7 +4,7 @@ import asyncio
 import secrets
 from collections.abc import Mapping, Sequence
 
-from activities.api.kinds import (
+from activities.api.kubernetes.kinds import (
     EXTERNAL_SECRET,
     KEYSTONE_SERVICE,
     KORC_ENDPOINT,
@@ -16,13 +16,13 @@ from activities.api.kinds import (
     PUSH_SECRET,
     SECRET,
 )
-from activities.api.meta import is_condition_true
+from activities.api.kubernetes.meta import is_condition_true
+from activities.api.specs.keystoneservice import KeystoneServiceSpec
 from activities.clients.kube.cluster import Object
 from activities.delivery.steps.secrets import with_values
 from activities.keystone.logins.clouds import Cloud
 from activities.kinds.keystoneservice import delivery, manifests
 from activities.kinds.keystoneservice.manifests import ServiceOrder
-from activities.kinds.keystoneservice.spec import KeystoneServiceSpec
 from tests.bench.desk import NAMESPACE, Desk, Snapshot, available, parsed
 
 

@@ -6,11 +6,11 @@ import time
 from collections.abc import Mapping, Sequence
 from contextlib import AsyncExitStack
 
-from activities.api import kinds
-from activities.api.kinds import Kind
+from activities.api.kubernetes import kinds
+from activities.api.kubernetes.kinds import Kind
 from activities.clients.kube.cluster import Object
 from activities.delivery.steps.secrets import with_values
-from activities.keystone.child import import_manifest, managed_manifest
+from activities.keystone.children.lifecycle import import_manifest, managed_manifest
 from activities.keystone.logins import clouds, passwords
 from activities.kinds.keystoneproject import manifests as projects
 from activities.kinds.keystoneuser import manifests as users

@@ -31,19 +31,19 @@ class Foreign:
 
 
 class People:
-    """`done` counts the actions, `foreign` has what was made by hand, and `locked_out` the newly disabled bundles."""
+    """`done` counts the actions, `foreign` has what was made by hand, and `revoked` the newly disabled bundles."""
 
     def __init__(self, stage: Stage, bundles: list[Bundle], seed: int) -> None:
         self.stage, self.bundles = stage, bundles
         self.done = Counter[str]()
         self.foreign: list[Foreign] = []
-        self.locked_out: list[Bundle] = []
+        self.revoked: list[Bundle] = []
         self._dice = random.Random(f"people {seed}")
 
     async def act(self) -> None:
         """One action. Most have several steps, and a fault may end them at any."""
-        if self.locked_out:
-            await self._attempt(self.try_to_get_back_in, self.locked_out.pop(0))
+        if self.revoked:
+            await self._attempt(self.try_to_get_back_in, self.revoked.pop(0))
             return
         bundle = self._dice.choice(self.bundles)
         choices = {

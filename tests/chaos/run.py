@@ -42,7 +42,7 @@ class Run:
         self.stage, self._say = stage, say
         self.bundles = bundles(stage, f"chaos{secrets.token_hex(2)}")
         self.people, self.clients = People(stage, self.bundles, seed), Clients(stage, self.bundles)
-        self.administrator = Administrator(stage, self.bundles, seed, on_ban=self.people.locked_out.append)
+        self.administrator = Administrator(stage, self.bundles, seed, on_ban=self.people.revoked.append)
         self._faults = Faults(stage, seed)
 
     async def play(self, seconds: float) -> Result:

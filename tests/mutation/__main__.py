@@ -13,7 +13,7 @@ from tests import ROOT
 from tests.mutation.mutants import Mutant, find
 from tests.mutation.runner import Results, Runner
 
-_STEPS = (f"activities/{layer}" for layer in ("api", "delivery", "engine", "keystone", "lockout"))
+_STEPS = (f"activities/{layer}" for layer in ("api", "delivery", "engine", "keystone", "mariadb", "revoke"))
 _TOO_LONG = (
     "--ignore=tests/unit/stories/test_year.py",
     "--deselect=tests/unit/stories/test_ownership.py::test_more_random_stories_keep_the_invariants",

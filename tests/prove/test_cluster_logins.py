@@ -14,8 +14,8 @@ import pytest
 import pytest_asyncio
 from temporalio.client import Client
 
-from activities.api.kinds import KEYSTONE_PROJECT
-from activities.api.order import OrderRef
+from activities.api.kubernetes.kinds import KEYSTONE_PROJECT
+from activities.api.orders.identity import OrderRef
 from activities.clients.kube import kubeconfig
 from activities.clients.kube.cluster import Cluster, Object
 from activities.clients.kube.clusters import Clusters, connect_management

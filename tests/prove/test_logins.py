@@ -9,7 +9,7 @@ from datetime import UTC, datetime
 import pytest
 import pytest_asyncio
 
-from activities.api.openbao import CLIENT
+from activities.api.planes.openbao import CLIENT
 from activities.kinds.mariadbdatabase.steps.context import _YOUNGEST_REISSUED
 from deploy.local import kube
 from deploy.local.parts import openbao, stores

@@ -7,7 +7,7 @@ from functools import partial
 
 import pytest
 
-from activities.api.kinds import KEYSTONE_PROJECT
+from activities.api.kubernetes.kinds import KEYSTONE_PROJECT
 from deploy.local import stack
 from deploy.local.keystone_api import KeystoneAPI
 from deploy.local.part import Stack

@@ -18,8 +18,8 @@ from pathlib import Path
 import pytest
 from temporalio.service import RPCError
 
-from activities.api import lockout
-from activities.api.kinds import LEASE, SECRET
+from activities.api.kubernetes.kinds import LEASE, SECRET
+from activities.api.revoke import request as revoke_request
 from activities.clients.kube.clusters import REGISTRATION_LABEL, connect_management
 from deploy.local import kube, processes
 from deploy.local.parts import operator
@@ -121,9 +121,14 @@ async def test_secret_that_is_nested_thousands_of_levels_deep(real_stack, place,
 async def test_padded_leases_that_imitate_revocations(real_stack, place):
     def metadata(namespace, number):
         now = "2026-01-01T00:00:00Z"
-        forged = lockout.Lockout(plane_namespace=namespace, namespace=f"n{number}", since=now, requested=now)
-        annotations = {lockout.REQUEST: forged.model_dump_json(), lockout.INTACT: " ".join(map(str, range(44_000)))}
-        return {"name": forged.name, "labels": lockout.LABELS, "annotations": annotations}
+        forged = revoke_request.RevokeRequest(
+            plane_namespace=namespace, namespace=f"n{number}", since=now, requested=now
+        )
+        annotations = {
+            revoke_request.REQUEST: forged.model_dump_json(),
+            revoke_request.INTACT: " ".join(map(str, range(44_000))),
+        }
+        return {"name": forged.name, "labels": revoke_request.LABELS, "annotations": annotations}
 
     async with stored(real_stack, LEASE, 150, metadata):
         await check_bystander_and_memory(real_stack, place, seconds=5)

@@ -12,7 +12,7 @@ import pymysql
 import pytest
 import pytest_asyncio
 
-from activities.delivery.database_engine import DatabaseTenant
+from activities.mariadb.database_engine import DatabaseTenant
 from deploy.local import kube, stack
 from deploy.local.part import Stack
 from deploy.local.parts import mariadb, openbao

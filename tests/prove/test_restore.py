@@ -8,9 +8,9 @@ import pytest
 from deploy.local import kube
 from tests.support.stack.backups import KORC, Backup, stopped
 from tests.support.stack.korc_version import assignment_controller
-from tests.support.stack.lockouts import whole_tenant
 from tests.support.stack.restore import restore_and_delete
 from tests.support.stack.restore_changes import change, keystone_rows, restore_after_changes
+from tests.support.stack.revoke_requests import whole_tenant
 from tests.support.stack.shell import Shell
 from tests.support.stack.stage import CP, LEASES, PLANES, Plane, condition, unique, until
 from tests.support.stack.vhosts import needs_broker
@@ -81,7 +81,7 @@ async def test_restored_revocation_keeps_an_administrators_later_changes(real_st
         before = await keystone_rows(real_stack)
         async with backup.restored(status=status):
             await tenant.shell.run(COMMAND)
-        await tenant.revoke("--disable-projects")  # it returns once the lockout has read everything
+        await tenant.revoke("--disable-projects")  # it returns once the revoke request has read everything
         assert await keystone_rows(real_stack) == before
 
 

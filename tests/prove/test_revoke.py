@@ -1,11 +1,11 @@
-"""A lockout outlasts outages, and does not hold deletions."""
+"""A revoke request outlasts outages, and does not hold deletions."""
 
 import pytest
 
 from deploy.local import kube
 from tests.support.stack.admins import administrator, saved
-from tests.support.stack.lockouts import whole_tenant
 from tests.support.stack.restricted_admin import plane  # noqa: F401
+from tests.support.stack.revoke_requests import whole_tenant
 from tests.support.stack.shell import Shell
 from tests.support.stack.stage import PLANES, Plane, condition, unique
 from tests.support.stack.tenants import Tenant
@@ -14,7 +14,7 @@ from tests.support.stack.vhosts import needs_broker
 pytestmark = [pytest.mark.timeout(1800), needs_broker]
 
 
-async def test_lockout_survives_a_restart_of_the_broker_and_the_orders_can_still_be_deleted(real_stack, tmp_path):
+async def test_revoke_survives_a_restart_of_the_broker_and_the_orders_can_still_be_deleted(real_stack, tmp_path):
     async with whole_tenant(real_stack, tmp_path) as tenant:
         await tenant.shell.run(f"c5c3-orders pause {tenant.vhost.workflow_id}")
         before = await tenant.delivered()
@@ -83,7 +83,7 @@ async def test_undo_finishes_after_the_planes_cloud_was_renamed(real_stack, tmp_
         await tenant.remove()
 
 
-async def test_order_whose_deletion_is_held_does_not_keep_reporting_the_lockout(real_stack, tenants, tmp_path):
+async def test_order_whose_deletion_is_held_does_not_keep_reporting_revoke(real_stack, tenants, tmp_path):
     tenant, shell = tenants(), Shell(real_stack, tmp_path)
     await tenant.ready(tenant.user, tenant.project, tenant.role)
     await shell.run("c5c3-orders revoke team-a --yes")

@@ -16,7 +16,7 @@ from contextlib import asynccontextmanager
 
 import pytest
 
-from activities.api.openbao import tenant_store
+from activities.api.planes.openbao import tenant_store
 from deploy.local import kube
 from deploy.local.parts import openbao
 from tests.support.audit import OPERATOR, Audit

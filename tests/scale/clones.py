@@ -14,8 +14,8 @@ from itertools import groupby
 
 import aiohttp
 
-from activities.api.naming import CLAIMS, GRANT, PREFIX, claim_name
-from activities.api.order import OrderRef
+from activities.api.children.naming import CLAIMS, GRANT, PREFIX, claim_name
+from activities.api.orders.identity import OrderRef
 from activities.clients.kube.cluster import Object
 from activities.kinds.mariadbdatabase.manifests import schema_label
 from deploy.local.part import Stack

@@ -11,8 +11,15 @@ from statistics import median
 
 import psutil
 
-from activities.api.kinds import KEYSTONE_PROJECT, KEYSTONE_SERVICE, KORC_ENDPOINT, MARIADB_DATABASE, SECRET, Kind
-from activities.api.order import OrderRef
+from activities.api.kubernetes.kinds import (
+    KEYSTONE_PROJECT,
+    KEYSTONE_SERVICE,
+    KORC_ENDPOINT,
+    MARIADB_DATABASE,
+    SECRET,
+    Kind,
+)
+from activities.api.orders.identity import OrderRef
 from activities.clients.kube.cluster import Object
 from activities.kinds.keystoneservice.manifests import prefix
 from deploy.local import kube, processes, stack

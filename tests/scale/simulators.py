@@ -14,10 +14,10 @@ from dataclasses import dataclass, field
 
 import hvac
 
-from activities.api.kinds import DATABASE, EXTERNAL_SECRET, KORC_GROUP, PUSH_SECRET, Kind
+from activities.api.kubernetes.kinds import DATABASE, EXTERNAL_SECRET, KORC_GROUP, PUSH_SECRET, Kind
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster, Object
-from activities.keystone.resync import SUFFIX
+from activities.keystone.lookups.drift import SUFFIX
 from deploy.local import kube
 from tests.support.fakes.conditions import set_ready
 from tests.support.fakes.external_secrets import FakeExternalSecrets, version

@@ -17,15 +17,15 @@ import aiohttp
 from prometheus_client.parser import text_string_to_metric_families
 from temporalio.client import Client, WorkflowHandle
 
-from activities.api.kinds import CONTROL_PLANE, MARIADB, SECRET_STORE, Kind
-from activities.api.openbao import CLIENT, ENGINE, tenant_store
-from activities.api.order import OrderRef
+from activities.api.kubernetes.kinds import CONTROL_PLANE, MARIADB, SECRET_STORE, Kind
+from activities.api.orders.identity import OrderRef
+from activities.api.planes.openbao import CLIENT, ENGINE, tenant_store
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster, Object
 from activities.clients.kube.clusters import connect_management
-from activities.delivery.database_engine import DatabaseTenant
 from activities.kinds.mariadbdatabase import sql
 from activities.kinds.mariadbdatabase.manifests import credentials_name
+from activities.mariadb.database_engine import DatabaseTenant
 from deploy.local import kube, processes, stack
 from deploy.local.part import Stack
 from deploy.local.parts import mariadb, openbao, planes, product, temporal

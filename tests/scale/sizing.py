@@ -6,9 +6,9 @@ import os
 import signal
 import time
 
-from activities.api.kinds import LEASE
-from activities.api.naming import CHECKPOINT_LEASE
-from activities.keystone.findings import UNCHECKED
+from activities.api.children.naming import CHECKPOINT_LEASE
+from activities.api.kubernetes.kinds import LEASE
+from activities.keystone.lookups.findings import UNCHECKED
 from deploy.local import kube, stack
 from tests.scale.measure import cpu_seconds, peak_mebibytes, process_of
 from tests.scale.restart import FASTER, started

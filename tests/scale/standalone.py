@@ -14,7 +14,7 @@ from pathlib import Path
 
 from temporalio.client import Client
 
-from activities.api.kinds import KEYSTONE_PROJECT
+from activities.api.kubernetes.kinds import KEYSTONE_PROJECT
 from deploy.local import processes, stack
 from deploy.local.parts import product
 from tests.scale.site import PATIENCE, Site, installed

@@ -20,7 +20,7 @@ import yaml
 from temporalio.api.enums.v1 import TimeoutType
 from temporalio.client import WorkflowExecutionDescription, WorkflowHandle
 
-from activities.api.order import CHANGED
+from activities.api.orders.identity import CHANGED
 from deploy.local import stack
 from deploy.local.parts import product
 from tests.scale.measure import process_of

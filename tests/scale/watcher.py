@@ -9,7 +9,7 @@ import signal
 from collections.abc import Sequence
 from unittest.mock import patch
 
-from activities.api.order import OrderRef
+from activities.api.orders.identity import OrderRef
 from watcher.__main__ import main
 from watcher.queue.workqueue import WorkQueue
 

@@ -22,7 +22,7 @@ from unittest import mock
 import aiohappyeyeballs
 
 _BEGIN = datetime.datetime(2026, 1, 1, tzinfo=datetime.UTC)
-_READERS = ("activities.", "workflows.", "tests.", "watcher.queue.orphans")
+_READERS = ("activities.", "workflows.", "tests.", "watcher.periodic.orphans")
 
 
 class Clock(selectors.DefaultSelector):

@@ -10,7 +10,7 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
 from typing import Any
 
-from activities.api.kinds import (
+from activities.api.kubernetes.kinds import (
     CERTIFICATE,
     CONTROL_PLANE,
     DATABASE,
@@ -20,9 +20,9 @@ from activities.api.kinds import (
     SECRET,
     VAULT_DYNAMIC_SECRET,
 )
-from activities.api.openbao import CLIENT, CLIENT_KEYS
-from activities.api.order import OrderRef
-from activities.api.payloads import ObservedOrder, StepInput
+from activities.api.orders.identity import OrderRef
+from activities.api.planes.openbao import CLIENT, CLIENT_KEYS
+from activities.api.steps.payloads import ObservedOrder, StepInput
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster, Object
 from activities.delivery.secret import delivered_name

@@ -1,6 +1,6 @@
 """The kinds that the product's orders create or read, by the name under which tests list them."""
 
-from activities.api.kinds import BROKER_USER, CERTIFICATE, KORC_REGION, LEASE, MARIADB, SERVICE_ACCOUNT
+from activities.api.kubernetes.kinds import BROKER_USER, CERTIFICATE, KORC_REGION, LEASE, MARIADB, SERVICE_ACCOUNT
 from tests.support.registry import REGISTRY
 
 KINDS = {

@@ -4,7 +4,7 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from typing import Any
 
-from activities.api.kinds import KEYSTONE_PROJECT, Kind
+from activities.api.kubernetes.kinds import KEYSTONE_PROJECT, Kind
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Object
 from tests.support.waiting import until

@@ -1,6 +1,6 @@
 """Builds the summary of an order that the CLI prints."""
 
-from activities.api.kinds import KEYSTONE_PROJECT
+from activities.api.kubernetes.kinds import KEYSTONE_PROJECT
 from activities.clients.kube.cluster import Object
 from worker.cli.cluster import orders
 

@@ -1,6 +1,6 @@
 """Manifests of pods and their controllers, with the status that a kubelet would write."""
 
-from activities.api.times import rfc3339
+from activities.api.text.times import rfc3339
 
 HASH = "5d8f7c9b4"
 

@@ -15,7 +15,7 @@ from temporalio.client import Client, WorkflowExecutionStatus
 from temporalio.contrib.pydantic import pydantic_data_converter
 from temporalio.service import RPCError, RPCStatusCode
 
-from activities.api.order import OrderRef
+from activities.api.orders.identity import OrderRef
 from activities.clients.kube.cluster import Object
 from deploy.local import processes
 from deploy.local import stack as local

@@ -3,8 +3,8 @@
 import hashlib
 from typing import Any
 
-from activities.api.kinds import LEASE, NAMESPACE
-from activities.api.order import OrderRef
+from activities.api.kubernetes.kinds import LEASE, NAMESPACE
+from activities.api.orders.identity import OrderRef
 from activities.clients.kube.cluster import Object
 from tests.support.fakes.keystone import SOMEBODY
 from tests.support.tenants import (

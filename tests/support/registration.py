@@ -3,11 +3,11 @@
 import hashlib
 from typing import Any
 
-from activities.api.controlplane import ControlPlane
-from activities.api.order import OrderRef
+from activities.api.orders.identity import OrderRef
+from activities.api.planes.controlplane import ControlPlane
+from activities.api.specs.keystoneservice import Account, Catalog, KeystoneServiceSpec
 from activities.kinds.keystoneservice import delivery, manifests
 from activities.kinds.keystoneservice.manifests import ServiceOrder
-from activities.kinds.keystoneservice.spec import Account, Catalog, KeystoneServiceSpec
 from tests.support.things import plane
 
 # printf %s team-a/images | sha256sum

@@ -3,8 +3,8 @@
 from collections.abc import Callable, Coroutine
 from typing import Any, override
 
-from activities.api.payloads import RemovalOutcome, RotationRequest, StepInput
-from activities.api.verdict import Outcome
+from activities.api.orders.verdict import Outcome
+from activities.api.steps.payloads import RemovalOutcome, RotationRequest, StepInput
 from activities.clients.kube.clusters import Clusters
 from activities.clients.openbao.sessions import OpenBao
 from activities.engine.context import StepOptions

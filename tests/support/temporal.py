@@ -6,7 +6,7 @@ from datetime import timedelta
 import pytest_asyncio
 from temporalio.testing import WorkflowEnvironment
 
-from activities.api.search import ALL
+from activities.api.temporal.search import ALL
 from deploy.local import stack
 from deploy.local.parts.temporal import ONE_PARTITION
 from deploy.local.provide import tools

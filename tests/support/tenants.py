@@ -12,11 +12,11 @@ from datetime import UTC, datetime, timedelta
 from functools import cache
 from typing import Any
 
-from activities.api import kinds
-from activities.api.kinds import SECRET, Kind
-from activities.api.order import OrderRef
-from activities.api.payloads import RemovalOutcome, RotationRequest
-from activities.api.verdict import Verdict
+from activities.api.kubernetes import kinds
+from activities.api.kubernetes.kinds import SECRET, Kind
+from activities.api.orders.identity import OrderRef
+from activities.api.orders.verdict import Verdict
+from activities.api.steps.payloads import RemovalOutcome, RotationRequest
 from activities.clients.errors import ClusterError, NotServed
 from activities.clients.kube.cluster import Object
 from tests.support.fakes.external_secrets import FakeExternalSecrets

@@ -3,11 +3,11 @@
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
-from activities.api.child import Child
-from activities.api.children import ChildManifests
-from activities.api.controlplane import ControlPlane
-from activities.api.kinds import KORC_PROJECT
-from activities.api.order import OrderRef
+from activities.api.children.manifests import ChildManifests
+from activities.api.children.model import Child
+from activities.api.kubernetes.kinds import KORC_PROJECT
+from activities.api.orders.identity import OrderRef
+from activities.api.planes.controlplane import ControlPlane
 from activities.kinds.keystoneproject.manifests import marks
 
 NOW = datetime(2026, 11, 30, 12, 0, 0, tzinfo=UTC)

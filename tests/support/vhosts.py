@@ -2,7 +2,7 @@
 
 import hashlib
 
-from activities.api.order import OrderRef
+from activities.api.orders.identity import OrderRef
 from tests.support.kinds import KINDS
 
 

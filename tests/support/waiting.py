@@ -9,7 +9,7 @@ from typing import Any
 
 from temporalio.client import WorkflowHandle
 
-from activities.api.order import CHANGED
+from activities.api.orders.identity import CHANGED
 
 
 async def pause(began: float, least: float = 0.05) -> None:

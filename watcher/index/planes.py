@@ -7,16 +7,16 @@ from datetime import UTC, datetime
 from itertools import chain
 from typing import Any
 
-from activities.api import gates
-from activities.api.controlplane import ControlPlane, parse_plane, with_namespace_lists
-from activities.api.decision import parse_child
-from activities.api.declaration import DeclaredKinds, OrderKind
-from activities.api.gates import check_admin_credential
-from activities.api.kinds import CONTROL_PLANE, KORC_ROLE, SECRET_STORE, STORE_KINDS, Kind
-from activities.api.openbao import MISSING_STORES, TENANT_STORE
-from activities.api.order import OrderRef
-from activities.api.plane_spec import NamespaceAssignment
-from activities.api.prefixes import matching_entry_names
+from activities.api.kubernetes.kinds import CONTROL_PLANE, KORC_ROLE, SECRET_STORE, STORE_KINDS, Kind
+from activities.api.orders import gates
+from activities.api.orders.declaration import DeclaredKinds, OrderKind
+from activities.api.orders.gates import check_admin_credential
+from activities.api.orders.identity import OrderRef
+from activities.api.planes.controlplane import ControlPlane, parse_plane, with_namespace_lists
+from activities.api.planes.openbao import MISSING_STORES, TENANT_STORE
+from activities.api.planes.plane_spec import NamespaceAssignment
+from activities.api.planes.prefixes import matching_entry_names
+from activities.api.steps.decision import parse_child
 from activities.clients.kube.cluster import Object
 from activities.kinds.controlplane import eligibility, manifests, probe
 from watcher import changes

@@ -1,1 +1,1 @@
-"""Signals orders: the work queue, and the searches and probes that feed it without an event."""
+"""Signals orders and revoke requests: the work queue, and the calls to Temporal."""

@@ -9,9 +9,9 @@ from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Sequence, Set
 from itertools import chain
 
-from activities.api.kinds import LEASE
-from activities.api.naming import CHECKPOINT_LEASE
-from activities.api.order import OrderRef
+from activities.api.children.naming import CHECKPOINT_LEASE
+from activities.api.kubernetes.kinds import LEASE
+from activities.api.orders.identity import OrderRef
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster
 from watcher.index.orders import OrderIndex

@@ -10,8 +10,8 @@ from collections import OrderedDict
 from collections.abc import Hashable, Iterable, Sequence
 from dataclasses import dataclass, field
 
-from activities.api.order import TURN_SECONDS, OrderRef
-from activities.api.times import exponential_backoff
+from activities.api.orders.identity import TURN_SECONDS, OrderRef
+from activities.api.text.times import exponential_backoff
 from watcher import metrics
 from watcher.index.orders import OrderIndex
 from watcher.index.references import Deferral

@@ -6,9 +6,9 @@ from collections.abc import Sequence
 from contextlib import suppress
 from functools import partial
 
-from activities.api.declaration import DeclaredKinds
-from activities.api.gates import install_command
-from activities.api.kinds import CONTROL_PLANE, KORC_ROLE_ASSIGNMENT, LEASE, NAMESPACE, STORE_KINDS
+from activities.api.kubernetes.kinds import CONTROL_PLANE, KORC_ROLE_ASSIGNMENT, LEASE, NAMESPACE, STORE_KINDS
+from activities.api.orders.declaration import DeclaredKinds
+from activities.api.orders.gates import install_command
 from activities.clients.errors import ClusterError, NotServed
 from activities.clients.kube.cluster import Cluster, Object
 from activities.keystone import role_assignment

@@ -10,7 +10,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from datetime import UTC, datetime
 
-from activities.api import times
+from activities.api.text import times
 from activities.clients.kube.cluster import Cluster, Object
 from watcher.leader import DURATION_SECONDS, NAME, Leader
 from worker.runtime.installation import Installation

@@ -16,7 +16,7 @@ from typing import Any, NoReturn
 import uvloop
 from temporalio.service import RPCError
 
-from activities.api.declaration import DeclaredKinds
+from activities.api.orders.declaration import DeclaredKinds
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster
 from activities.clients.kube.clusters import BadKubeconfig, Clusters

@@ -23,7 +23,7 @@ from temporalio.api.workflowservice.v1 import UpdateNamespaceRequest
 from temporalio.client import Client
 from temporalio.service import RPCError
 
-from activities.api import search
+from activities.api.temporal import search
 from watcher.standalone import ui
 from watcher.standalone.settings import TEMPORAL_PORT, UI_PORT, RunOptions
 from worker.runtime.startup import CannotStart

@@ -18,8 +18,8 @@ from typing import Any
 import click
 from click import Argument, Context, Option, Parameter
 
-from activities.api.commands import on_one_line
-from activities.api.kinds import KEYSTONE_SERVICE, MARIADB_DATABASE
+from activities.api.kubernetes.kinds import KEYSTONE_SERVICE, MARIADB_DATABASE
+from activities.api.text.commands import on_one_line
 from worker.cli import FILES, arguments, resolve, verbs
 from worker.cli.manifests.commands import install, new
 from worker.cli.output.errors import CommandError, print_stderr

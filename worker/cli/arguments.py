@@ -8,8 +8,9 @@ from typing import NamedTuple
 
 import click
 
-from activities.api import kinds, times
-from activities.api.kinds import CONTROL_PLANE, Kind
+from activities.api.kubernetes import kinds
+from activities.api.kubernetes.kinds import CONTROL_PLANE, Kind
+from activities.api.text import times
 
 MANAGEMENT = "management"
 """The management cluster's name in options and output."""

@@ -9,14 +9,14 @@ import pkgutil
 from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING, Any
 
-from activities.api.order import OrderRef
+from activities.api.orders.identity import OrderRef
 from worker.cli.cluster.clients import CliClients, CommandLineSettings, describe_error, is_temporal_error, settings
 from worker.cli.output.errors import CommandError
 from worker.runtime.start import importing
 from worker.settings import BadSettings
 
 if TYPE_CHECKING:
-    from activities.api.declaration import DeclaredKinds
+    from activities.api.orders.declaration import DeclaredKinds
 
 
 _FUNCTIONS = {

@@ -5,16 +5,16 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
 
-from activities.api.conditions import false_condition_types
-from activities.api.declaration import OrderKind
-from activities.api.gates import ACCESS_REVOKED
-from activities.api.kinds import MARIADB_DATABASE, POD, RABBITMQ_VHOST
-from activities.api.meta import Model
-from activities.api.secret import secret_name
-from activities.api.times import parse_rfc3339
+from activities.api.kubernetes.kinds import MARIADB_DATABASE, POD, RABBITMQ_VHOST
+from activities.api.kubernetes.meta import Model
+from activities.api.kubernetes.secret import secret_name
+from activities.api.orders.conditions import false_condition_types
+from activities.api.orders.declaration import OrderKind
+from activities.api.orders.gates import ACCESS_REVOKED
+from activities.api.specs.rabbitmqvhost import CONNECTED_USERS, users_from_status
+from activities.api.text.times import parse_rfc3339
 from activities.clients.errors import ClusterError
 from activities.delivery.secret import DELIVERY_READY
-from activities.kinds.rabbitmqvhost.spec import CONNECTED_USERS, users_from_status
 from activities.workloads import replacements
 from activities.workloads.consumers import Consumer, Owner, Pod, ReplacedSecret, pods_in
 from worker.cli.cluster.clients import CliClients, describe_error, is_forbidden

@@ -7,11 +7,11 @@ import base64
 import re
 import sys
 
-from activities.api.commands import CONTROL_CHARACTERS
-from activities.api.declaration import OrderKind
-from activities.api.kinds import EXTERNAL_SECRET, SECRET
-from activities.api.meta import Meta
-from activities.api.order import OrderRef
+from activities.api.kubernetes.kinds import EXTERNAL_SECRET, SECRET
+from activities.api.kubernetes.meta import Meta
+from activities.api.orders.declaration import OrderKind
+from activities.api.orders.identity import OrderRef
+from activities.api.text.commands import CONTROL_CHARACTERS
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Object
 from activities.delivery.secret import delivered_name

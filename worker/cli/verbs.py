@@ -12,7 +12,7 @@ import click
 from click import Context, Option, Parameter
 from click.shell_completion import CompletionItem
 
-from activities.api.kinds import Kind
+from activities.api.kubernetes.kinds import Kind
 from worker.cli import arguments
 from worker.cli.output import errors, suggestions
 from worker.runtime.imports import importing

@@ -5,8 +5,8 @@ import json
 from temporalio.client import WorkflowExecution, WorkflowExecutionDescription
 from temporalio.common import SearchAttributeKey
 
-from activities.api import search
-from activities.lockout import contract
+from activities.api.temporal import search
+from activities.revoke import contract
 
 REPORTED = SearchAttributeKey.for_keyword_list("TemporalReportedProblems")
 """Temporal sets it after five failed attempts of a workflow task, and removes it when a task succeeds."""
@@ -16,7 +16,7 @@ _TIMED_OUT = "category=WorkflowTaskTimedOut"
 
 
 def stuck_query(task_queue: str) -> str:
-    """Returns the list filter for the open runs of orders and lockouts for which Temporal reports a problem."""
+    """Returns the list filter for the open runs of orders and revoke requests for which Temporal reports a problem."""
     ours = f'({search.KIND.name} IS NOT NULL OR WorkflowType = "{contract.WORKFLOW}")'
     reported = f'{REPORTED.name} IN ("category=WorkflowTaskFailed", "{_TIMED_OUT}")'
     queue = json.dumps(task_queue, ensure_ascii=False)

@@ -7,8 +7,8 @@ Lease without valid ones belongs to an installation with an external Temporal.
 
 from dataclasses import dataclass, fields, replace
 
-from activities.api.kinds import LEASE
-from activities.api.naming import WATCHER_LEASE
+from activities.api.children.naming import WATCHER_LEASE
+from activities.api.kubernetes.kinds import LEASE
 from activities.clients.kube.cluster import Cluster, Object
 
 RUN = "run"

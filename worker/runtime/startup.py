@@ -9,8 +9,8 @@ from collections.abc import Awaitable, Callable, Coroutine
 from enum import Enum, auto
 from typing import Any
 
-from activities.api.kinds import LEASE, Kind
-from activities.api.naming import WATCHER_LEASE
+from activities.api.children.naming import WATCHER_LEASE
+from activities.api.kubernetes.kinds import LEASE, Kind
 from activities.clients.errors import ClusterError, NotServed
 from activities.clients.kube.cluster import Cluster
 

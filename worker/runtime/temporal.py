@@ -22,7 +22,7 @@ from temporalio.runtime import Runtime
 from temporalio.service import HttpConnectProxyConfig, KeepAliveConfig, RPCError, RPCStatusCode
 from yarl import URL
 
-from activities.api.search import ALL as SEARCH
+from activities.api.temporal.search import ALL as SEARCH
 from activities.clients import proxies, text_files
 from activities.clients.encryption import Sealed
 from activities.clients.keyfile import anonymous_file

@@ -10,9 +10,9 @@ from datetime import timedelta
 from temporalio import workflow
 
 with workflow.unsafe.imports_passed_through():
-    from activities.api.retries import RETRY
-    from activities.lockout import contract
-    from activities.lockout.contract import LeaseRef, NextPass
+    from activities.api.temporal.retries import RETRY
+    from activities.revoke import contract
+    from activities.revoke.contract import LeaseRef, NextPass
 
 _PASSES = 40
 """How often a run executes the activity before it continues as new. This keeps its history below 500 events."""

@@ -4,8 +4,8 @@ from collections.abc import Mapping
 from datetime import datetime
 from typing import Any
 
-from activities.api import kinds
-from activities.api.kinds import Kind
+from activities.api.kubernetes import kinds
+from activities.api.kubernetes.kinds import Kind
 from activities.api.validation.rules import (
     DNS_LABEL,
     LABEL_VALUE,

@@ -5,10 +5,10 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any, ClassVar
 
-from activities.api.child import Child
-from activities.api.controlplane import ControlPlaneRef
-from activities.api.kinds import Kind
-from activities.api.meta import Model
+from activities.api.children.model import Child
+from activities.api.kubernetes.kinds import Kind
+from activities.api.kubernetes.meta import Model
+from activities.api.planes.controlplane import ControlPlaneRef
 from activities.api.validation.objects import ORDER_METADATA, well_formed_status
 from activities.api.validation.rules import DNS_LABEL, NO_PLANE, OBJECT_NAME, Fields, Findings, Text, Violation
 

@@ -6,9 +6,9 @@ from dataclasses import dataclass, field, replace
 from fractions import Fraction
 from typing import Any, Protocol
 
-from activities.api.child import Child
-from activities.api.secret import CLOUD_CONF, ENV
-from activities.api.times import DECIMAL
+from activities.api.children.model import Child
+from activities.api.kubernetes.secret import CLOUD_CONF, ENV
+from activities.api.text.times import DECIMAL
 
 # -- building blocks ---------------------------------------------------------------------------------------------------
 # The building blocks with which a spec's model repeats the rules of its CRD.
@@ -360,8 +360,8 @@ def _check_generation(generation: int, findings: Findings) -> str:
         suffixes = (re.search("-v([0-9]+)$", child.metadata.name) for child in children)
         reached = [int(suffix[1]) for suffix in suffixes if suffix]
         if children:
-            # A lockout or a teardown deletes the children that have a generation before the others. The status can
-            # stand in for them, because a generation affects no other order.
+            # A revoke request or a teardown deletes the children that have a generation before the others. The status
+            # can stand in for them, because a generation affects no other order.
             reached += [findings.status.get(name, 0) for name in ("passwordGeneration", "credentialGeneration")]
         # A scheduled rotation raises the generation above that of the spec.
         return max(reached, default=0) >= generation

@@ -14,7 +14,7 @@ from functools import partial
 from pathlib import Path
 from typing import NamedTuple, Protocol
 
-from activities.api.kinds import SECRET
+from activities.api.kubernetes.kinds import SECRET
 from activities.clients import text_files
 from activities.clients.kube import kubeconfig as kubeconfigs
 from activities.clients.kube.cluster import Cluster, ClusterReader, Object

@@ -15,7 +15,7 @@ from typing import Any
 import aiohttp
 from opentelemetry import trace
 
-from activities.api.kinds import CONTROL_PLANE, POD, Kind
+from activities.api.kubernetes.kinds import CONTROL_PLANE, POD, Kind
 from activities.clients import slots
 from activities.clients.errors import ClusterError, ClusterOutage, ImplausibleResponse, ListTooLarge, Overloaded
 from activities.clients.kube import bodies

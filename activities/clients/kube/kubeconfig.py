@@ -23,7 +23,7 @@ from kubernetes.aio.client import Configuration
 from kubernetes.aio.config import ConfigException, kube_config
 from yarl import URL
 
-from activities.api.documents import LimitedDecoder, LimitedLoader, TooComplex, describe_mistake
+from activities.api.text.documents import LimitedDecoder, LimitedLoader, TooComplex, describe_mistake
 from activities.clients import proxies, text_files
 from activities.clients.keyfile import anonymous_file
 from activities.clients.kube import plugin

@@ -2,10 +2,10 @@
 
 import re
 
-from activities.api.kinds import NAMESPACE, Kind
-from activities.api.order import OrderRef
-from activities.api.origin import NamespaceIdentity
-from activities.api.times import parse_rfc3339
+from activities.api.kubernetes.kinds import NAMESPACE, Kind
+from activities.api.orders.identity import OrderRef
+from activities.api.orders.origin import NamespaceIdentity
+from activities.api.text.times import parse_rfc3339
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import ClusterReader, Object
 

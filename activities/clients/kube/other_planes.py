@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from contextlib import aclosing
 
-from activities.api.kinds import CONTROL_PLANE, Kind
+from activities.api.kubernetes.kinds import CONTROL_PLANE, Kind
 from activities.clients.kube.cluster import ClusterReader, Object
 
 

@@ -6,7 +6,7 @@ from collections.abc import AsyncGenerator, Awaitable, Callable, Coroutine
 from contextlib import AsyncExitStack, aclosing
 from typing import Any
 
-from activities.api.kinds import Kind
+from activities.api.kubernetes.kinds import Kind
 from activities.api.validation.order import OrderBody
 from activities.clients.errors import ListTooLarge
 from activities.clients.kube import bodies

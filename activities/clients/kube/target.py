@@ -12,9 +12,9 @@ from collections.abc import AsyncGenerator, Mapping
 from contextlib import aclosing
 from typing import Any
 
-from activities.api.kinds import NAMESPACE, Kind
+from activities.api.kubernetes.kinds import NAMESPACE, Kind
+from activities.api.specs.on_targets import SPECS
 from activities.api.validation import objects
-from activities.api.validation.on_targets import SPECS
 from activities.api.validation.order import OrderBody, validate_order
 from activities.api.validation.rules import Fields, Findings
 from activities.clients.errors import ClusterError

@@ -15,7 +15,7 @@ from contextlib import suppress
 from contextvars import Context
 from typing import Any, Protocol
 
-from activities.api.kinds import KORC_GROUP, SECRET, Kind
+from activities.api.kubernetes.kinds import KORC_GROUP, SECRET, Kind
 from activities.clients.errors import ClusterError
 from activities.clients.kube import bodies
 

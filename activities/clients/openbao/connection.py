@@ -17,7 +17,7 @@ import requests.adapters
 import urllib3
 from opentelemetry import trace
 
-from activities.api.openbao import LOGIN_OPTIONS, ONBOARDING, READ_ONLY, OpenBaoAddress, creds_path
+from activities.api.planes.openbao import LOGIN_OPTIONS, ONBOARDING, READ_ONLY, OpenBaoAddress, creds_path
 from activities.clients import text_files
 from activities.clients.errors import NoConnection, OpenBaoError
 from activities.clients.keyfile import anonymous_file

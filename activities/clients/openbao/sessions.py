@@ -11,7 +11,7 @@ from contextlib import asynccontextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING, Protocol
 
-from activities.api.openbao import ENGINE, TAKEN, OpenBaoAddress, ReadOnlyScript, creds_path
+from activities.api.planes.openbao import ENGINE, TAKEN, OpenBaoAddress, ReadOnlyScript, creds_path
 from activities.clients import slots, text_files
 from activities.clients.errors import OpenBaoError, UsersNotRevoked
 

@@ -2,8 +2,8 @@
 
 from collections.abc import Awaitable, Callable, Mapping
 
-from activities.api.kinds import SECRET_STORE, STORE_KINDS, Kind
-from activities.api.openbao import OpenBaoAddress, VaultProvider
+from activities.api.kubernetes.kinds import SECRET_STORE, STORE_KINDS, Kind
+from activities.api.planes.openbao import OpenBaoAddress, VaultProvider
 from activities.clients.errors import OpenBaoError
 from activities.clients.kube.cluster import Object
 

@@ -16,8 +16,8 @@ from keystoneauth1.session import Session
 from opentelemetry import trace
 from yarl import URL
 
-from activities.api.documents import LimitedLoader
-from activities.api.plane_spec import QuotaUsage
+from activities.api.planes.plane_spec import QuotaUsage
+from activities.api.text.documents import LimitedLoader
 from activities.clients import proxies
 from activities.clients.errors import CredentialRejected, OpenStackError
 from activities.clients.keyfile import anonymous_file

@@ -18,7 +18,7 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from typing import Any, Protocol
 
-from activities.api.plane_spec import QuotaUsage
+from activities.api.planes.plane_spec import QuotaUsage
 from activities.clients import slots
 from activities.clients.errors import CredentialRejected, OpenStackError
 

@@ -11,16 +11,16 @@ from types import MappingProxyType
 
 from temporalio.exceptions import ApplicationError
 
-from activities.api.children import REQUESTED, REVOKED, ChildManifests
-from activities.api.children import parse_generation as number_in
-from activities.api.decision import Body, Decision, ObjectKey, Observed, fingerprint, mention, parse_child
-from activities.api.kinds import SECRET, Kind
-from activities.api.meta import Meta
-from activities.api.ownership import OwnershipMarks
-from activities.api.secret import decode_value
+from activities.api.children.manifests import REQUESTED, REVOKED, ChildManifests
+from activities.api.children.manifests import parse_generation as number_in
+from activities.api.children.ownership import OwnershipMarks
+from activities.api.kubernetes.kinds import SECRET, Kind
+from activities.api.kubernetes.meta import Meta
+from activities.api.kubernetes.secret import decode_value
+from activities.api.steps.decision import Body, Decision, ObjectKey, Observed, fingerprint, mention, parse_child
 from activities.clients.errors import ClusterError, error_context
 from activities.clients.kube.cluster import ClusterReader, Object
-from activities.delivery import backup, removal
+from activities.delivery import backup, external_secrets
 from activities.delivery.steps import stores
 from activities.engine.context import StepContext
 
@@ -107,7 +107,7 @@ async def deliver(
 
     async with await ctx.projection(fill=fill) as projection:
         await projection.get_before_creating(*delivery.objects)
-        is_released = removal.is_released(projection.observed.get(delivery.push_secret()))
+        is_released = external_secrets.is_released(projection.observed.get(delivery.push_secret()))
         # Report a secret store that is being deleted as an obstacle. Otherwise the delivery would make the PushSecret
         # block that deletion again.
         if is_released and await stores.is_being_deleted(ctx, ctx.plane.namespace):

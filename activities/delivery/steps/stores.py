@@ -7,17 +7,17 @@ differs between versions of External Secrets, and it remains after a store is re
 from contextlib import suppress
 from datetime import timedelta
 
-from activities.api import gates
-from activities.api.child import Child
-from activities.api.decision import Observed, parse_child, reference
-from activities.api.kinds import PUSH_SECRET, SECRET_STORE, STORE_KINDS
-from activities.api.meta import find_condition, is_condition_true
-from activities.api.openbao import PLANE_NAME, PLANE_NAMESPACE
-from activities.api.removal import RemovalDecision
+from activities.api.children.model import Child
+from activities.api.children.removal import RemovalDecision
+from activities.api.kubernetes.kinds import PUSH_SECRET, SECRET_STORE, STORE_KINDS
+from activities.api.kubernetes.meta import find_condition, is_condition_true
+from activities.api.orders import gates
+from activities.api.planes.openbao import PLANE_NAME, PLANE_NAMESPACE
+from activities.api.steps.decision import Observed, parse_child, reference
 from activities.clients.errors import Conflict, NotServed
 from activities.clients.kube import namespaces
 from activities.clients.kube.cluster import ClusterReader, Object
-from activities.delivery.removal import (
+from activities.delivery.external_secrets import (
     EXTERNAL_SECRETS,
     PUSHES,
     STORE_GRACE,

@@ -5,10 +5,10 @@ import re
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from activities.api.controlplane import ControlPlane
-from activities.api.order import OrderRef
-from activities.api.secret import CLOUD_CONF, ENV, LoginSecretSpec
-from activities.api.verdict import REFRESH_SECONDS, Verdict, not_ready
+from activities.api.kubernetes.secret import CLOUD_CONF, ENV, LoginSecretSpec
+from activities.api.orders.identity import OrderRef
+from activities.api.orders.verdict import REFRESH_SECONDS, Verdict, not_ready
+from activities.api.planes.controlplane import ControlPlane
 from activities.delivery.backup import DELIVERY_READY, DELIVERY_REFUSED, SecretLayout
 from activities.keystone import korc
 

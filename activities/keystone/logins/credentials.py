@@ -4,20 +4,22 @@ import re
 from dataclasses import replace
 from datetime import datetime
 
-from activities.api.children import ChildManifests, ChildState, Phase
-from activities.api.decision import Decision, Observed, Write, WriteOperation, annotate, reference_to, write
-from activities.api.kinds import KORC_APPLICATION_CREDENTIAL, SECRET
-from activities.api.ownership import describe_foreign_child
-from activities.api.removal import RemovalDecision, decide_removal
-from activities.api.rotation import CredentialStatus
-from activities.api.times import earliest_future_time
-from activities.api.verdict import REFRESH_SECONDS, not_ready
+from activities.api.children.manifests import ChildManifests
+from activities.api.children.ownership import describe_foreign_child
+from activities.api.children.removal import RemovalDecision, decide_removal
+from activities.api.children.state import ChildState, Phase
+from activities.api.kubernetes.kinds import KORC_APPLICATION_CREDENTIAL, SECRET
+from activities.api.orders.rotation import CredentialStatus
+from activities.api.orders.verdict import REFRESH_SECONDS, not_ready
+from activities.api.steps.decision import Decision, Observed, Write, WriteOperation, annotate, reference_to, write
+from activities.api.text.times import earliest_future_time
 from activities.delivery.overlap import CREDENTIAL, VALUE
 from activities.keystone import korc
-from activities.keystone.child import blocked_decision, decide_child, switch_credentials_ref
+from activities.keystone.children.lifecycle import blocked_decision, decide_child, switch_credentials_ref
 from activities.keystone.declared import CREDENTIALS, PROJECTS, SECRETS, USERS
-from activities.keystone.findings import request_inspection, withdraw_request
-from activities.keystone.logins import condition, legacy, restriction_imports
+from activities.keystone.deletion.choice_of_login import LOGIN
+from activities.keystone.deletion.revocation import revocations
+from activities.keystone.logins import condition, legacy, restriction_imports, unreadable
 from activities.keystone.logins.condition import ConditionReasons
 from activities.keystone.logins.generations import (
     CredentialTerms,
@@ -25,14 +27,9 @@ from activities.keystone.logins.generations import (
     Generations,
     has_failed_permanently,
 )
-from activities.keystone.logins.login import (
-    Login,
-    decide_login,
-    forget_retries,
-    needs_disabled_check,
-    withdraw_user_password,
-)
-from activities.keystone.revocation import LOGIN, revocations
+from activities.keystone.logins.login import Login, decide_login, needs_disabled_check, withdraw_user_password
+from activities.keystone.logins.rejected_passwords import forget_retries
+from activities.keystone.lookups.findings import request_inspection, withdraw_request
 
 # -- role checks -------------------------------------------------------------------------------------------------------
 # Requests a drift check of the live application credential when its user has lost a role.
@@ -143,7 +140,7 @@ def decide_credentials(
             generations = generations.with_live_generation(desired_generation, observed.now)
             state = replace(state, writes=(*state.writes, *forget_retries(observed.get(login.secret))))
 
-    removal = condition.with_lookups(generations, _decide_removal(generations, desired_generation))
+    removal = unreadable.with_lookups(generations, _decide_removal(generations, desired_generation))
     if not removal.remaining:
         # No revocation is pending, so the status can confirm that a `rotate --now` has finished.
         generations = generations.with_revocation_confirmed()
@@ -403,7 +400,7 @@ def _decide_removal(generations: Generations, desired_generation: int) -> Remova
             return True
         if suffix.endswith("-probe"):
             # Other probes can be removed, because `decide_removal` keeps those that a revocation still needs.
-            return bool(desired_generation) and condition.keeps_probe(generations, generation, suffix)
+            return bool(desired_generation) and unreadable.keeps_probe(generations, generation, suffix)
         if suffix.startswith(VALUE) and generation in generations.credentials:
             # Keep a credential's Secret until the credential itself is gone.
             return True

@@ -23,20 +23,21 @@ from datetime import datetime
 from enum import Enum
 from typing import Any, Self
 
-from activities.api.child import Child
-from activities.api.children import read_requested_generation, read_revoked_generation
-from activities.api.decision import Observed, Write, annotate, fingerprint, reference_to
-from activities.api.kinds import KORC_APPLICATION_CREDENTIAL, SECRET
-from activities.api.naming import keystone_name_key
-from activities.api.rotation import CredentialStatus, whole_seconds
-from activities.api.times import earliest_future_time, parse_rfc3339, rfc3339
-from activities.api.verdict import Verdict
+from activities.api.children.manifests import read_requested_generation, read_revoked_generation
+from activities.api.children.model import Child
+from activities.api.children.naming import keystone_name_key
+from activities.api.kubernetes.kinds import KORC_APPLICATION_CREDENTIAL, SECRET
+from activities.api.orders.rotation import CredentialStatus, whole_seconds
+from activities.api.orders.verdict import Verdict
+from activities.api.steps.decision import Observed, Write, annotate, fingerprint, reference_to
+from activities.api.text.times import earliest_future_time, parse_rfc3339, rfc3339
 from activities.delivery.overlap import CREDENTIAL, RESTORED, VALUE, OverlappingRotation, RotationTerms
-from activities.keystone import findings, korc
-from activities.keystone.child import managed_manifest
+from activities.keystone import korc
+from activities.keystone.children.lifecycle import managed_manifest
+from activities.keystone.deletion.choice_of_login import LOGIN
 from activities.keystone.logins.clouds import CREDENTIAL_ID
 from activities.keystone.logins.restriction import RESTRICTION, Restriction, RestrictionImports, referenced_imports
-from activities.keystone.revocation import LOGIN
+from activities.keystone.lookups import findings
 
 SCOPE = "c5c3.io/credential-scope"
 """Annotation of a credential: the digest of `CredentialTerms.scope` at its creation."""
@@ -479,8 +480,8 @@ class Generations(OverlappingRotation):
         It returns None if there is no sign of any, and an empty text after a restore that may have left unknown ones.
         """
         numbers = [generation for generation in self.credentials if self._is_name_taken(generation)]
-        # If the live credential's K-ORC object is gone, the credential may remain in Keystone, unless a lockout has
-        # revoked it.
+        # If the live credential's K-ORC object is gone, the credential may remain in Keystone, unless a revoke request
+        # has revoked it.
         if self.live not in self.credentials and self.live > self.revoked:
             numbers.append(self.live)
         marks = {self.credentials[each].metadata.annotations.get(RESTORED) for each in self._from_backup}

@@ -5,7 +5,7 @@ Their application credentials do not record their roles, and their `clouds.yaml`
 
 from dataclasses import replace
 
-from activities.api.decision import Write, annotate, reference_to
+from activities.api.steps.decision import Write, annotate, reference_to
 from activities.keystone.logins.clouds import Cloud, quote_yaml
 from activities.keystone.logins.generations import ROLES, Generations
 

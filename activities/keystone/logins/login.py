@@ -1,15 +1,26 @@
-"""Decides on the password with which K-ORC creates and deletes a user's application credentials."""
+"""Decides on the Secret with a user's password login, with which K-ORC makes and deletes application credentials.
 
-import re
+Keystone may lock a user out after a few wrong passwords, and K-ORC repeats a refused login within milliseconds. So
+the Secret has its `clouds.yaml` only while that is safe to use. The document is withdrawn while the password is being
+replaced, and once Keystone has refused it. K-ORC then fails without a request, and the plane's admin does the
+deleting.
+
+A refused login is recorded on the Secret, and is offered again once the password or the user's roles have changed, or
+when a retry is due (see above). Keystone returns the same error for a disabled user or project. Two
+imports detect that case, which ends once both are enabled.
+"""
+
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from enum import Enum
-from typing import Any
 
-from activities.api.child import Child
-from activities.api.children import ChildManifests, ChildState, Phase, check_foreign
-from activities.api.decision import (
+from activities.api.children.manifests import ChildManifests
+from activities.api.children.model import Child
+from activities.api.children.ownership import includes
+from activities.api.children.state import ChildState, Phase, check_foreign
+from activities.api.kubernetes.kinds import KORC_PROJECT, KORC_USER, SECRET, Kind
+from activities.api.steps.decision import (
     Body,
     Observed,
     Write,
@@ -18,136 +29,21 @@ from activities.api.decision import (
     fingerprint,
     mention,
     patch,
-    reference_to,
     write,
 )
-from activities.api.kinds import KORC_PROJECT, KORC_USER, SECRET, Kind
-from activities.api.ownership import includes
-from activities.api.times import parse_rfc3339, rfc3339
-from activities.keystone import korc, lookup
-from activities.keystone.child import force_korc_retry
+from activities.api.text.times import rfc3339
+from activities.keystone import korc
+from activities.keystone.children.lifecycle import force_korc_retry
+from activities.keystone.deletion.choice_of_login import LOGIN, was_admin_denied
 from activities.keystone.logins.clouds import CACERT, DOCUMENT
-from activities.keystone.revocation import LOGIN, was_admin_denied
-
-# -- rejected passwords ------------------------------------------------------------------------------------------------
-# Decides when K-ORC retries a user's password after Keystone has rejected it.
-#
-# The rejection is recorded in annotations on the Secret that K-ORC authenticates with. Clearing them starts a retry.
-#
-# Keystone returns the same error for a wrong password and a locked-out user. A lockout expires, so a retry can succeed,
-# but unlimited retries with a wrong password would cause a lockout. So there are three retries, spread over the grace
-# period before the delivered credential expires. A manual resync also retries, and does not count toward that limit.
-
-REFUSED = "c5c3.io/refused-login"
-"""Annotation of the Secret: the digest of the credential that Keystone has rejected."""
-
-CAUSE = "c5c3.io/refused-for"
-"""Annotation of the Secret: `user` or `project` if that was disabled, else `password`."""
-
-REFUSED_AT = "c5c3.io/refused-at"
-"""Annotation of the Secret: the time of the last rejection. Release 0.4.0 did not write it."""
-
-_RETRIES = "c5c3.io/login-retries"
-"""Annotation of the Secret: the number of automatic retries and the credential's digest, such as `2 for 0f3a…`."""
-
-NO_REFUSAL: Mapping[str, None] = dict.fromkeys((REFUSED, CAUSE, REFUSED_AT))
-"""The annotations for a merge patch that clears a recorded rejection, so that K-ORC logs in again."""
-
-_MOST_RETRIES = 3
-_SHORTEST_PAUSE = timedelta(minutes=1)
-_CAUSES = "The user may be locked out for a while, have no role on the project, or have another password."
-
-
-@dataclass(frozen=True)
-class RejectedPasswordRetries:
-    """Schedules the retries of a rejected password whose user and project are not known to be disabled.
-
-    The annotations of `secret` record the rejection.
-    """
-
-    secret: Child
-    grace_period: timedelta
-    observed: Observed
-
-    @property
-    def next_try(self) -> datetime | None:
-        """Returns the time of the next automatic retry, or None if no retries are left."""
-        if self._retries >= _MOST_RETRIES:
-            return None
-        if self._rejected_at is None:
-            return self.observed.now
-        seconds = self.grace_period.total_seconds() // (_MOST_RETRIES + 1)
-        return self._rejected_at + max(timedelta(seconds=seconds), _SHORTEST_PAUSE)
-
-    def retry(self) -> Write | None:
-        """Returns a patch that clears the Secret's `refused-login` annotations, so that K-ORC logs in again.
-
-        It returns None until a retry is due or a resync requests one.
-        """
-        annotations: dict[str, str | None] = dict(NO_REFUSAL)
-        if self.next_try is not None and self.next_try <= self.observed.now:
-            annotations[_RETRIES] = f"{self._retries + 1} for {self._digest}"
-        elif not self._is_resynced:
-            return None
-        change = {"metadata": {"annotations": annotations}}
-        return patch(reference_to(self.secret), change, log="retrying authentication as the user")
-
-    def message(self, order_id: str, user_order_id: str) -> str:
-        """Describes the possible causes and fixes, given the workflow ids of this order and of the user's order."""
-        resync = f"`c5c3-orders resync {order_id}`"
-        if self.next_try is None:
-            when = f"The operator has retried {_MOST_RETRIES} times, and now retries only when you run {resync}"
-        else:
-            when = f"The operator retries at {rfc3339(self.next_try)}, or when you run {resync}"
-        return (
-            f"{_CAUSES} {when}; more attempts could lock the user out. If the password was changed in Keystone, run"
-            f" `c5c3-orders rotate {user_order_id}`."
-        )
-
-    @property
-    def _is_resynced(self) -> bool:
-        """True if this reconciliation is a manual resync that began after the last rejection."""
-        resync_at = self.observed.resync_at
-        return resync_at is not None and (self._rejected_at is None or self._rejected_at < resync_at)
-
-    @property
-    def _rejected_at(self) -> datetime | None:
-        return parse_rfc3339(self.secret.metadata.annotations.get(REFUSED_AT, ""))
-
-    @property
-    def _digest(self) -> str:
-        return self.secret.metadata.annotations[REFUSED]
-
-    @property
-    def _retries(self) -> int:
-        """Returns the number of retries with the current credential. A new password resets it."""
-        recorded = re.fullmatch(r"([0-9]) for (.*)", self.secret.metadata.annotations.get(_RETRIES, ""))
-        return int(recorded[1]) if recorded and recorded[2] == self._digest else 0
-
-
-def forget_retries(secret: Child | None) -> tuple[Write, ...]:
-    """Returns a patch that resets the retry count, for use after K-ORC has authenticated successfully."""
-    if secret is None or _RETRIES not in secret.metadata.annotations:
-        return ()
-    return (patch(reference_to(secret), {"metadata": {"annotations": {_RETRIES: None}}}),)
-
-
-def is_reported(status: Mapping[str, Any]) -> bool:
-    """True if an order's status reports a rejected password. It is for callers that cannot read the Secret."""
-    return any(_CAUSES in condition.get("message", "") for condition in status.get("conditions") or ())
-
-
-# -- the Secret --------------------------------------------------------------------------------------------------------
-# Decides on the Secret with a user's password login, with which K-ORC makes and deletes application credentials.
-#
-# Keystone may lock a user out after a few wrong passwords, and K-ORC repeats a refused login within milliseconds. So
-# the Secret has its `clouds.yaml` only while that is safe to use. The document is withdrawn while the password is being
-# replaced, and once Keystone has refused it. K-ORC then fails without a request, and the plane's admin does the
-# deleting.
-#
-# A refused login is recorded on the Secret, and is offered again once the password or the user's roles have changed, or
-# when a retry is due (see above). Keystone returns the same error for a disabled user or project. Two
-# imports detect that case, which ends once both are enabled.
+from activities.keystone.logins.rejected_passwords import (
+    CAUSE,
+    NO_REFUSAL,
+    REFUSED,
+    REFUSED_AT,
+    RejectedPasswordRetries,
+)
+from activities.keystone.lookups import existence
 
 _PASSWORD = "password"  # noqa: S105
 _DISABLED = ("user", "project")
@@ -387,12 +283,12 @@ def _diagnose_rejection(login: Login, live: Child, observed: Observed) -> ChildS
 def _import_by_id(login: Login, kind: Kind, id_: str, observed: Observed) -> ChildState:
     """Imports the user or the project by its id. Once the state is ready, its child shows whether that is enabled."""
     children = login.children
-    if not lookup.is_importable(id_):
+    if not existence.is_importable(id_):
         # K-ORC cannot import this ID, so assume that the resource is enabled.
         return ChildState(phase=Phase.READY)
-    body = children.child(kind, f"{LOGIN}-{kind.kind.lower()}{lookup.PROBE}")
-    probe = lookup.with_import_spec(body, children.plane.cred_ref, {"id": id_})
-    state = lookup.confirm_resource_exists(probe, "", children.marks, observed)
+    body = children.child(kind, f"{LOGIN}-{kind.kind.lower()}{existence.PROBE}")
+    probe = existence.with_import_spec(body, children.plane.cred_ref, {"id": id_})
+    state = existence.confirm_resource_exists(probe, "", children.marks, observed)
     if state.ready and state.child is not None and not korc.is_up_to_date(state.child):
         # Wait for the full status, because the ID alone does not show whether the resource is enabled.
         return ChildState(phase=Phase.WAITING)

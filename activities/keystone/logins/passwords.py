@@ -6,23 +6,15 @@ from datetime import datetime, timedelta
 from enum import Enum
 from typing import Any
 
-from activities.api.child import Child
-from activities.api.children import (
-    ChildManifests,
-    ChildState,
-    Phase,
-    check_foreign,
-    has_apply_write,
-    parse_generation,
-    read_revoked_generation,
-    waiting_for_write,
-)
-from activities.api.decision import Body, Observed, Write, WriteOperation, annotate, mention, write
-from activities.api.kinds import KORC_USER, SECRET
-from activities.api.order import OrderRef
-from activities.api.rotation import Schedule, whole_seconds
-from activities.api.times import rfc3339
-from activities.api.verdict import FROZEN_SECONDS, WAIT_SECONDS
+from activities.api.children.manifests import ChildManifests, parse_generation, read_revoked_generation
+from activities.api.children.model import Child
+from activities.api.children.state import ChildState, Phase, check_foreign, has_apply_write, waiting_for_write
+from activities.api.kubernetes.kinds import KORC_USER, SECRET
+from activities.api.orders.identity import OrderRef
+from activities.api.orders.rotation import Schedule, whole_seconds
+from activities.api.orders.verdict import FROZEN_SECONDS, WAIT_SECONDS
+from activities.api.steps.decision import Body, Observed, Write, WriteOperation, annotate, mention, write
+from activities.api.text.times import rfc3339
 from activities.keystone import korc
 
 # -- Secrets -----------------------------------------------------------------------------------------------------------

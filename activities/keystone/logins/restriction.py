@@ -11,13 +11,13 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from activities.api.child import Child
-from activities.api.children import ChildManifests
-from activities.api.decision import Body, Observed, fingerprint
-from activities.api.kinds import KORC_ROLE, KORC_SERVICE, Kind
+from activities.api.children.manifests import ChildManifests
+from activities.api.children.model import Child
+from activities.api.kubernetes.kinds import KORC_ROLE, KORC_SERVICE, Kind
+from activities.api.specs.keystoneapplicationcredential import AccessRule
+from activities.api.steps.decision import Body, Observed, fingerprint
 from activities.keystone import korc
-from activities.keystone.child import import_manifest
-from activities.kinds.keystoneapplicationcredential.spec import AccessRule
+from activities.keystone.children.lifecycle import import_manifest
 
 RESTRICTION = "c5c3.io/credential-restriction"
 """Annotation of a restricted credential: `Restriction.text` at its creation."""

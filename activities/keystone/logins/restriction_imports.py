@@ -6,17 +6,17 @@ and reports the refusal. For the same reason it asks for a new one when any orde
 
 from dataclasses import replace
 
-from activities.api.children import ChildState, Phase, worst_unready_state, writes_of
-from activities.api.decision import Body, Write, WriteOperation, annotate, patch, reference_to, write
-from activities.api.kinds import KORC_ROLE
-from activities.api.removal import RemovalDecision, decide_removal
+from activities.api.children.removal import RemovalDecision, decide_removal
+from activities.api.children.state import ChildState, Phase, worst_unready_state, writes_of
+from activities.api.kubernetes.kinds import KORC_ROLE
+from activities.api.steps.decision import Body, Write, WriteOperation, annotate, patch, reference_to, write
 from activities.keystone import korc
-from activities.keystone.child import decide_child
+from activities.keystone.children.lifecycle import decide_child
 from activities.keystone.declared import ROLES as ROLE_IMPORTS
 from activities.keystone.declared import SERVICES
 from activities.keystone.logins.generations import ROLES, SUFFICIENT_ROLES, Generations
 from activities.keystone.logins.restriction import IMPORT, ORDER_GENERATION, RESTRICTION, lacks_role, referenced_imports
-from activities.keystone.probing import delete_stale_probe
+from activities.keystone.lookups.collisions import delete_stale_probe
 
 CHILDREN = (ROLE_IMPORTS, SERVICES)
 

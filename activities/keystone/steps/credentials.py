@@ -3,18 +3,19 @@
 from dataclasses import dataclass
 from functools import partial
 
-from activities.api.concurrency import run_concurrently
-from activities.api.decision import Decision, Observed
-from activities.api.kinds import KORC_APPLICATION_CREDENTIAL, KORC_PROJECT, SECRET
-from activities.api.removal import RemovalDecision
-from activities.api.rotation import CredentialStatus
-from activities.api.verdict import Verdict
+from activities.api.children.removal import RemovalDecision
+from activities.api.kubernetes.kinds import KORC_APPLICATION_CREDENTIAL, KORC_PROJECT, SECRET
+from activities.api.orders.rotation import CredentialStatus
+from activities.api.orders.verdict import Verdict
+from activities.api.steps.concurrency import run_concurrently
+from activities.api.steps.decision import Decision, Observed
 from activities.clients.kube.cluster import Object
 from activities.delivery.overlap import CREDENTIAL
 from activities.delivery.steps import secrets
 from activities.delivery.steps.secrets import Values, fingerprints, request_generation, with_values
 from activities.engine.context import StepContext
 from activities.engine.projection import Projection
+from activities.keystone.deletion.choice_of_login import LOGIN
 from activities.keystone.logins import clouds, credentials, restriction_imports
 from activities.keystone.logins.condition import ConditionReasons
 from activities.keystone.logins.generations import (
@@ -24,10 +25,9 @@ from activities.keystone.logins.generations import (
     is_newer_than_backup,
 )
 from activities.keystone.logins.login import Login, decide_login, withdraw_user_password
-from activities.keystone.lookup import proof_kind
-from activities.keystone.revocation import LOGIN
+from activities.keystone.lookups.existence import proof_kind
+from activities.keystone.steps.deletion import read_assignment_references
 from activities.keystone.steps.logins import read_keystone_ca
-from activities.keystone.steps.removal import read_assignment_references
 
 _KINDS = [children.resource for children in credentials.CHILDREN]
 

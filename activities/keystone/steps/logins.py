@@ -4,10 +4,10 @@ import asyncio
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, replace
 
-from activities.api.children import ChildManifests
-from activities.api.decision import Decision, Observed
-from activities.api.kinds import KORC_USER, SECRET
-from activities.api.secret import LoginSecretSpec, decode_value
+from activities.api.children.manifests import ChildManifests
+from activities.api.kubernetes.kinds import KORC_USER, SECRET
+from activities.api.kubernetes.secret import LoginSecretSpec, decode_value
+from activities.api.steps.decision import Decision, Observed
 from activities.delivery.secret import delivered_name, delivered_reference
 from activities.delivery.steps.secrets import Values, read_value
 from activities.engine.context import StepContext

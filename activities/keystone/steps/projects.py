@@ -1,21 +1,22 @@
-"""Reads and records what decides whether a project is retained (`activities.keystone.retention`), and its quotas."""
+"""Reads and records what decides whether a project is retained (`deletion.retention`), and its quotas."""
 
 import time
 from collections.abc import Mapping
 from functools import partial
 
-from activities.api.concurrency import run_concurrently
-from activities.api.decision import Decision, Observed, parse_child
-from activities.api.kinds import KORC_PROJECT, SECRET
-from activities.api.plane_spec import QuotaUsage, ServiceQuotas
-from activities.api.secret import decode_value
-from activities.api.verdict import Verdict
+from activities.api.kubernetes.kinds import KORC_PROJECT, SECRET
+from activities.api.kubernetes.secret import decode_value
+from activities.api.orders.verdict import Verdict
+from activities.api.planes.plane_spec import QuotaUsage, ServiceQuotas
+from activities.api.steps.concurrency import run_concurrently
+from activities.api.steps.decision import Decision, Observed, parse_child
 from activities.clients.errors import OpenStackError
 from activities.clients.kube.other_planes import list_in_plane_namespaces
 from activities.clients.openstack.sessions import AdminCredential
 from activities.engine.context import StepContext
 from activities.engine.projection import Projection
-from activities.keystone import confirmation, projects, retention
+from activities.keystone import projects
+from activities.keystone.deletion import confirmation, retention
 from activities.keystone.logins.clouds import CACERT, DOCUMENT
 from activities.keystone.steps.logins import read_keystone_ca
 

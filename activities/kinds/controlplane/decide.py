@@ -3,30 +3,31 @@
 from dataclasses import replace
 from datetime import timedelta
 
-from activities.api import gates, probed_login
-from activities.api.children import decide_against_manifest
-from activities.api.controlplane import ACCEPT, ControlPlane
-from activities.api.decision import Decision, Observed, Write, WriteOperation, mention, write
-from activities.api.kinds import SECRET
-from activities.api.meta import Condition
-from activities.api.naming import keystone_name_key
-from activities.api.openbao import CLIENT, LOGIN_OPTIONS, STORE_OPTIONS, ReadOnlyScript
-from activities.api.plane_spec import SecretKeyRef
-from activities.api.removal import RemovalDecision
-from activities.api.verdict import REFRESH_SECONDS, Verdict, not_ready
-from activities.delivery import database_engine
+from activities.api.children.naming import keystone_name_key
+from activities.api.children.removal import RemovalDecision
+from activities.api.children.state import decide_against_manifest
+from activities.api.kubernetes.kinds import SECRET
+from activities.api.kubernetes.meta import Condition
+from activities.api.orders import gates
+from activities.api.orders.verdict import REFRESH_SECONDS, Verdict, not_ready
+from activities.api.planes import probed_login
+from activities.api.planes.controlplane import ACCEPT, ControlPlane
+from activities.api.planes.openbao import CLIENT, LOGIN_OPTIONS, STORE_OPTIONS, ReadOnlyScript
+from activities.api.planes.plane_spec import SecretKeyRef
+from activities.api.steps.decision import Decision, Observed, Write, WriteOperation, mention, write
 from activities.keystone import korc
-from activities.keystone.child import retry_terminal_error
+from activities.keystone.children.lifecycle import retry_terminal_error
 from activities.keystone.logins.clouds import CACERT
-from activities.keystone.resync import discard
+from activities.keystone.lookups.drift import discard
 from activities.kinds.controlplane import logins, manifests, probe, reasons
 from activities.kinds.controlplane.probe import PATIENCE, AdminProbeInput, admin_ready_verdict, decide_while_probing
+from activities.mariadb import database_engine
 
 # -- AdminCredentialReady ----------------------------------------------------------------------------------------------
 # Decides on `AdminCredentialReady`. A login is probed, recorded and given to K-ORC, and then the domain is imported.
 #
-# The record is the moment at which a login takes effect (`activities.api.probed_login`). Until then K-ORC and the
-# orders keep the former login. Neither an edit of the spec nor a failed probe changes that.
+# The record is the moment at which a login takes effect (`activities.api.planes.probed_login`). Until then K-ORC and
+# the orders keep the former login. Neither an edit of the spec nor a failed probe changes that.
 #
 # The record has the id of the role `admin`, which identifies the Keystone. While the plane has children, a login for
 # another Keystone or another domain is not recorded. K-ORC would miss their resources there, and their deletion would

@@ -8,12 +8,12 @@ namespace conflict, CobaltCore's wins, and otherwise the older one.
 from collections.abc import Sequence
 from datetime import datetime, timedelta
 
-from activities.api import conditions, gates
-from activities.api.controlplane import REFERENCE_FINALIZER, ControlPlane, parse_plane_without_entries
-from activities.api.decision import Body
-from activities.api.naming import REFERENCE_LEASE
-from activities.api.references import Spec
-from activities.api.verdict import Verdict, not_ready
+from activities.api.children.naming import REFERENCE_LEASE
+from activities.api.orders import conditions, gates
+from activities.api.orders.references import Spec
+from activities.api.orders.verdict import Verdict, not_ready
+from activities.api.planes.controlplane import REFERENCE_FINALIZER, ControlPlane, parse_plane_without_entries
+from activities.api.steps.decision import Body
 from activities.kinds.controlplane import reasons
 
 _RENEWED_WITHIN = timedelta(minutes=1)

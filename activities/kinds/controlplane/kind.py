@@ -6,13 +6,13 @@ logins with which K-ORC manages its orders' resources.
 
 from collections.abc import Iterator
 
-from activities.api import kinds
-from activities.api.controlplane import ControlPlane
-from activities.api.declaration import ConditionType, Identity, OrderKind
-from activities.api.gates import GateFailure, Location, PlaneRequirements, check_plane_valid, plane_not_found
-from activities.api.order import OrderRef
-from activities.api.plane_spec import ControlPlaneSpec
-from activities.api.removal import ChildDeclaration
+from activities.api.children.removal import ChildDeclaration
+from activities.api.kubernetes import kinds
+from activities.api.orders.declaration import ConditionType, Identity, OrderKind
+from activities.api.orders.gates import GateFailure, Location, PlaneRequirements, check_plane_valid, plane_not_found
+from activities.api.orders.identity import OrderRef
+from activities.api.planes.controlplane import ControlPlane
+from activities.api.planes.plane_spec import ControlPlaneSpec
 from activities.keystone.declared import DOMAINS, ROLES
 from activities.kinds.controlplane import eligibility, logins, manifests, reasons
 

@@ -17,14 +17,15 @@ from typing import Any
 
 import yaml
 
-from activities.api.children import ChildManifests, has_data, matches_manifest
-from activities.api.controlplane import ControlPlane
-from activities.api.decision import Body, Observed, Write, WriteOperation, fingerprint, mention, write
-from activities.api.documents import LimitedLoader, TooComplex, describe_mistake
-from activities.api.gates import plane_update_command
-from activities.api.naming import keystone_name_key
-from activities.api.ownership import includes
-from activities.api.verdict import REFRESH_SECONDS, Verdict, not_ready
+from activities.api.children.manifests import ChildManifests
+from activities.api.children.naming import keystone_name_key
+from activities.api.children.ownership import includes
+from activities.api.children.state import has_data, matches_manifest
+from activities.api.orders.gates import plane_update_command
+from activities.api.orders.verdict import REFRESH_SECONDS, Verdict, not_ready
+from activities.api.planes.controlplane import ControlPlane
+from activities.api.steps.decision import Body, Observed, Write, WriteOperation, fingerprint, mention, write
+from activities.api.text.documents import LimitedLoader, TooComplex, describe_mistake
 from activities.keystone.logins import clouds
 from activities.keystone.logins.clouds import describe_missing_ca
 from activities.kinds.controlplane import manifests, reasons

@@ -2,16 +2,24 @@
 
 from typing import Any
 
-from activities.api import probed_login
-from activities.api.children import ChildManifests
-from activities.api.controlplane import ControlPlane
-from activities.api.kinds import CERTIFICATE, KORC_DOMAIN, KORC_ROLE, LEASE, SECRET, SECRET_STORE, SERVICE_ACCOUNT
-from activities.api.meta import Meta
-from activities.api.openbao import PLANE_NAME, PLANE_NAMESPACE, tenant_store
-from activities.api.order import OrderRef
-from activities.api.ownership import OwnershipMarks
-from activities.keystone import lookup
-from activities.keystone.child import import_manifest
+from activities.api.children.manifests import ChildManifests
+from activities.api.children.ownership import OwnershipMarks
+from activities.api.kubernetes.kinds import (
+    CERTIFICATE,
+    KORC_DOMAIN,
+    KORC_ROLE,
+    LEASE,
+    SECRET,
+    SECRET_STORE,
+    SERVICE_ACCOUNT,
+)
+from activities.api.kubernetes.meta import Meta
+from activities.api.orders.identity import OrderRef
+from activities.api.planes import probed_login
+from activities.api.planes.controlplane import ControlPlane
+from activities.api.planes.openbao import PLANE_NAME, PLANE_NAMESPACE, tenant_store
+from activities.keystone.children.lifecycle import import_manifest
+from activities.keystone.lookups import existence
 
 NAME_LABEL = PLANE_NAME
 NAMESPACE_LABEL = PLANE_NAMESPACE
@@ -116,6 +124,6 @@ def _secret(children: ChildManifests, name: str) -> dict[str, Any]:
 
 
 def _probe(children: ChildManifests, suffix: str, digest: str, import_: dict[str, Any]) -> dict[str, Any]:
-    body = children.child(KORC_ROLE, f"{suffix}{lookup.PROBE}", {LOGIN: digest})
+    body = children.child(KORC_ROLE, f"{suffix}{existence.PROBE}", {LOGIN: digest})
     cloud = {"secretName": probe_secret(children, digest)["metadata"]["name"], "cloudName": children.plane.cloud_name}
-    return lookup.with_import_spec(body, cloud, import_)
+    return existence.with_import_spec(body, cloud, import_)

@@ -4,16 +4,17 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
-from activities.api import probed_login
-from activities.api.child import Child
-from activities.api.children import ChildManifests, foreign_or_deleting
-from activities.api.controlplane import ControlPlane
-from activities.api.decision import Body, Decision, Observed, Write, WriteOperation, mention, write
-from activities.api.gates import plane_update_command
-from activities.api.meta import Condition
-from activities.api.verdict import WAIT_SECONDS, Verdict, not_ready
+from activities.api.children.manifests import ChildManifests
+from activities.api.children.model import Child
+from activities.api.children.state import foreign_or_deleting
+from activities.api.kubernetes.meta import Condition
+from activities.api.orders.gates import plane_update_command
+from activities.api.orders.verdict import WAIT_SECONDS, Verdict, not_ready
+from activities.api.planes import probed_login
+from activities.api.planes.controlplane import ControlPlane
+from activities.api.steps.decision import Body, Decision, Observed, Write, WriteOperation, mention, write
 from activities.keystone import korc
-from activities.keystone.resync import discard, discard_all
+from activities.keystone.lookups.drift import discard, discard_all
 from activities.kinds.controlplane import logins, manifests, reasons
 from activities.kinds.controlplane.manifests import LOGIN
 

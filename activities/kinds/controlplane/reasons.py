@@ -1,6 +1,6 @@
 """A served ControlPlane's conditions and their reasons. `activities.keystone.korc` has those of a failed probe."""
 
-from activities.api import controlplane, probed_login
+from activities.api.planes import controlplane, probed_login
 
 ADMIN_CREDENTIAL_READY = controlplane.ADMIN_CREDENTIAL_READY
 """The condition, and its reason while it is True."""

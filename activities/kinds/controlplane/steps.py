@@ -9,28 +9,22 @@ from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from functools import partial
 
-from activities.api import probed_login
-from activities.api.children import (
-    ChildManifests,
-    decide_against_manifest,
-    foreign_or_deleting,
-    matches_manifest,
-    writes_of,
-)
-from activities.api.concurrency import run_concurrently
-from activities.api.controlplane import ControlPlane, allowed_namespaces, with_namespace_lists
-from activities.api.decision import Body, Decision, ObjectKey, Observed, Write, WriteOperation, parse_child, write
-from activities.api.kinds import CONTROL_PLANE, KORC_PROJECT, KORC_SERVICE, KORC_USER, LEASE, MARIADB, SECRET
-from activities.api.meta import Condition, Meta, find_condition, parse_conditions
-from activities.api.naming import REFERENCE_LEASE
-from activities.api.openbao import CLIENT, CLIENT_KEYS, MISSING_STORES, OpenBaoAddress
-from activities.api.removal import RemovalDecision
-from activities.api.secret import decode_value
-from activities.api.verdict import REFRESH_SECONDS, WAIT_SECONDS, Verdict
+from activities.api.children.manifests import ChildManifests
+from activities.api.children.naming import REFERENCE_LEASE
+from activities.api.children.removal import RemovalDecision
+from activities.api.children.state import decide_against_manifest, foreign_or_deleting, matches_manifest, writes_of
+from activities.api.kubernetes.kinds import CONTROL_PLANE, KORC_PROJECT, KORC_SERVICE, KORC_USER, LEASE, MARIADB, SECRET
+from activities.api.kubernetes.meta import Condition, Meta, find_condition, parse_conditions
+from activities.api.kubernetes.secret import decode_value
+from activities.api.orders.verdict import REFRESH_SECONDS, WAIT_SECONDS, Verdict
+from activities.api.planes import probed_login
+from activities.api.planes.controlplane import ControlPlane, allowed_namespaces, with_namespace_lists
+from activities.api.planes.openbao import CLIENT, CLIENT_KEYS, MISSING_STORES, OpenBaoAddress
+from activities.api.steps.concurrency import run_concurrently
+from activities.api.steps.decision import Body, Decision, ObjectKey, Observed, Write, WriteOperation, parse_child, write
 from activities.clients.errors import ClusterError, OpenBaoError
 from activities.clients.kube.cluster import Object
 from activities.clients.openbao.stores import openbao_address_in_store
-from activities.delivery import database_engine
 from activities.delivery.steps.secrets import fingerprints, with_values
 from activities.engine import claims
 from activities.engine.context import StepContext
@@ -41,6 +35,7 @@ from activities.keystone.logins.clouds import CACERT, DOCUMENT
 from activities.keystone.steps.logins import read_keystone_ca
 from activities.kinds.controlplane import decide, eligibility, kind, logins, manifests, probe, reasons
 from activities.kinds.controlplane.probe import AdminProbeInput
+from activities.mariadb import database_engine
 
 _log = logging.getLogger(__name__)
 

@@ -3,18 +3,18 @@
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
-from activities.api import gates
-from activities.api.child import Child
-from activities.api.controlplane import PAUSED, ControlPlane, is_paused
-from activities.api.decision import Body
-from activities.api.meta import find_condition, is_condition_true, parse_conditions
-from activities.api.ownership import OwnershipMarks
-from activities.api.verdict import Verdict, not_ready
+from activities.api.children.model import Child
+from activities.api.children.ownership import OwnershipMarks
+from activities.api.kubernetes.meta import find_condition, is_condition_true, parse_conditions
+from activities.api.orders import gates
+from activities.api.orders.verdict import Verdict, not_ready
+from activities.api.planes.controlplane import PAUSED, ControlPlane, is_paused
+from activities.api.specs.credentialrotation import CredentialRotationSpec, CredentialRotationStatus
+from activities.api.specs.keystoneservice import AccountStatus, KeystoneServiceSpec
+from activities.api.steps.decision import Body
 from activities.keystone import korc
 from activities.keystone.logins.generations import has_failed_permanently
 from activities.kinds.credentialrotation import reasons
-from activities.kinds.credentialrotation.spec import CredentialRotationSpec, CredentialRotationStatus
-from activities.kinds.keystoneservice.spec import AccountStatus, KeystoneServiceSpec
 
 # -- targets -----------------------------------------------------------------------------------------------------------
 # Describes in one form the two things that can be rotated: a plane's admin credential, and a service's account.

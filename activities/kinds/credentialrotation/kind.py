@@ -3,11 +3,11 @@
 It names no plane, and has neither children nor a finalizer.
 """
 
-from activities.api.declaration import ConditionType, OrderKind
-from activities.api.kinds import CREDENTIAL_ROTATION, KEYSTONE_SERVICE
-from activities.api.references import Reference
+from activities.api.kubernetes.kinds import CREDENTIAL_ROTATION, KEYSTONE_SERVICE
+from activities.api.orders.declaration import ConditionType, OrderKind
+from activities.api.orders.references import Reference
+from activities.api.specs.credentialrotation import CredentialRotationSpec
 from activities.kinds.credentialrotation import reasons
-from activities.kinds.credentialrotation.spec import CredentialRotationSpec
 
 READY = ConditionType(reasons.READY, metric="CredentialRotation", error=reasons.ERROR)
 

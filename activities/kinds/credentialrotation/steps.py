@@ -6,11 +6,9 @@ from datetime import UTC, datetime
 from functools import partial
 from typing import NamedTuple
 
-from activities.api.child import Child
-from activities.api.children import ChildManifests
-from activities.api.controlplane import parse_plane_without_entries
-from activities.api.decision import Decision, ObjectKey, Observed, parse_child
-from activities.api.kinds import (
+from activities.api.children.manifests import ChildManifests
+from activities.api.children.model import Child
+from activities.api.kubernetes.kinds import (
     CONTROL_PLANE,
     CREDENTIAL_ROTATION,
     KEYSTONE_SERVICE,
@@ -18,9 +16,12 @@ from activities.api.kinds import (
     KORC_USER,
     Kind,
 )
-from activities.api.order import OrderRef, plane_of
-from activities.api.payloads import ObservedOrder, StepInput
-from activities.api.verdict import Verdict
+from activities.api.orders.identity import OrderRef, plane_of
+from activities.api.orders.verdict import Verdict
+from activities.api.planes.controlplane import parse_plane_without_entries
+from activities.api.specs.credentialrotation import ACCOUNT, ADMIN, CredentialRotationSpec, CredentialRotationStatus
+from activities.api.steps.decision import Decision, ObjectKey, Observed, parse_child
+from activities.api.steps.payloads import ObservedOrder, StepInput
 from activities.clients.errors import ClusterError, error_context
 from activities.delivery.overlap import CREDENTIAL
 from activities.engine.context import StepContext, record_event
@@ -37,7 +38,6 @@ from activities.kinds.credentialrotation.decide import (
     false_verdict,
     only_plane,
 )
-from activities.kinds.credentialrotation.spec import ACCOUNT, ADMIN, CredentialRotationSpec, CredentialRotationStatus
 
 _log = logging.getLogger(__name__)
 

@@ -5,20 +5,24 @@ from datetime import datetime, timedelta
 from functools import partial
 from typing import Any
 
-from activities.api.child import Child
-from activities.api.children import ChildManifests, Phase, read_requested_generation
-from activities.api.controlplane import is_paused
-from activities.api.decision import Body, Observed, fingerprint
-from activities.api.kinds import KEYSTONE_USER, KORC_APPLICATION_CREDENTIAL
-from activities.api.naming import keystone_name_key
-from activities.api.order import OrderRef
-from activities.api.payloads import ObservedOrder, StepInput
-from activities.api.references import Spec, name_at, referenced_orders
-from activities.api.removal import Keeps
-from activities.api.rotation import CredentialStatus, Lifetime, Schedule
-from activities.api.verdict import REFRESH_SECONDS, Verdict, not_ready
+from activities.api.children.manifests import ChildManifests, read_requested_generation
+from activities.api.children.model import Child
+from activities.api.children.naming import keystone_name_key
+from activities.api.children.removal import Keeps
+from activities.api.children.state import Phase
+from activities.api.kubernetes.kinds import KEYSTONE_USER, KORC_APPLICATION_CREDENTIAL
+from activities.api.orders.identity import OrderRef
+from activities.api.orders.references import Spec, name_at, referenced_orders
+from activities.api.orders.rotation import CredentialStatus, Lifetime, Schedule
+from activities.api.orders.verdict import REFRESH_SECONDS, Verdict, not_ready
+from activities.api.planes.controlplane import is_paused
+from activities.api.specs.keystoneapplicationcredential import KeystoneApplicationCredentialSpec
+from activities.api.specs.keystoneuser import KeystoneUserSpec, KeystoneUserStatus
+from activities.api.steps.decision import Body, Observed, fingerprint
+from activities.api.steps.payloads import ObservedOrder, StepInput
 from activities.delivery.secret import delivered_reference, marks_with_delivered_secret
-from activities.keystone import ids, korc, membership, projects
+from activities.keystone import korc, membership, projects
+from activities.keystone.children import ids
 from activities.keystone.logins import clouds, passwords
 from activities.keystone.logins.clouds import layout
 from activities.keystone.logins.condition import ConditionReasons
@@ -29,8 +33,6 @@ from activities.keystone.logins.restriction import IMPORT, Restriction
 from activities.keystone.membership import ASSIGNMENT_READY, DUPLICATE_ROLE, GRANTING_ROLE, ROTATION_REFUSED
 from activities.keystone.messages import Edits, describe_edits, differences
 from activities.kinds.keystoneapplicationcredential import reasons
-from activities.kinds.keystoneapplicationcredential.spec import KeystoneApplicationCredentialSpec
-from activities.kinds.keystoneuser.spec import KeystoneUserSpec, KeystoneUserStatus
 
 # -- edits -------------------------------------------------------------------------------------------------------------
 # Compares `userRef` and `projectRef` of a KeystoneApplicationCredential, which are immutable, with its children.

@@ -7,13 +7,14 @@ from dataclasses import replace
 from datetime import UTC, datetime
 from functools import partial
 
-from activities.api.child import Child
-from activities.api.decision import Decision, parse_child
-from activities.api.kinds import KORC_APPLICATION_CREDENTIAL, KORC_PROJECT, KORC_USER
-from activities.api.payloads import PrefixState
-from activities.api.references import name_at
-from activities.api.rotation import DELIVERED_EXPIRY, CredentialStatus
-from activities.api.verdict import REFRESH_SECONDS, Verdict, not_ready
+from activities.api.children.model import Child
+from activities.api.kubernetes.kinds import KORC_APPLICATION_CREDENTIAL, KORC_PROJECT, KORC_USER
+from activities.api.orders.references import name_at
+from activities.api.orders.rotation import DELIVERED_EXPIRY, CredentialStatus
+from activities.api.orders.verdict import REFRESH_SECONDS, Verdict, not_ready
+from activities.api.specs.keystoneapplicationcredential import KeystoneApplicationCredentialSpec
+from activities.api.steps.decision import Decision, parse_child
+from activities.api.steps.payloads import PrefixState
 from activities.clients.kube.cluster import Object
 from activities.delivery import backup
 from activities.delivery.overlap import VALUE
@@ -21,7 +22,8 @@ from activities.delivery.steps import stores
 from activities.delivery.steps.secrets import deliver
 from activities.engine.context import StepContext
 from activities.engine.steps import implements, step
-from activities.keystone import ids, korc
+from activities.keystone import korc
+from activities.keystone.children import ids
 from activities.keystone.logins import clouds, passwords
 from activities.keystone.logins.clouds import (
     NOT_PUBLISHED,
@@ -33,10 +35,10 @@ from activities.keystone.logins.clouds import (
 from activities.keystone.logins.generations import CredentialTerms
 from activities.keystone.membership import WAITING_FOR_PROJECT, WAITING_FOR_USER, Membership
 from activities.keystone.messages import Edits
-from activities.keystone.steps import credentials, membership
+from activities.keystone.steps import credentials
 from activities.keystone.steps.logins import read_client_endpoint, read_secret
+from activities.kinds import membership
 from activities.kinds.keystoneapplicationcredential import decide, kind, reasons
-from activities.kinds.keystoneapplicationcredential.spec import KeystoneApplicationCredentialSpec
 
 _log = logging.getLogger(__name__)
 

@@ -4,8 +4,8 @@ import asyncio
 import logging
 from dataclasses import replace
 
-from activities.api.removal import RemovalDecision
-from activities.api.verdict import Verdict
+from activities.api.children.removal import RemovalDecision
+from activities.api.orders.verdict import Verdict
 from activities.clients.errors import ClusterError
 from activities.delivery.secret import DELIVERED_SECRET
 from activities.engine import references
@@ -13,8 +13,9 @@ from activities.engine.context import StepContext
 from activities.engine.steps import compensation
 from activities.engine.teardown import delete_children
 from activities.keystone.messages import without_edits
-from activities.keystone.steps import credentials, membership
-from activities.keystone.steps.removal import await_consumers
+from activities.keystone.steps import credentials
+from activities.keystone.steps.deletion import await_consumers
+from activities.kinds import membership
 from activities.kinds.keystoneapplicationcredential import decide, kind
 from activities.kinds.keystoneapplicationcredential.steps import read_edits, read_korc_login, read_newest_credential
 

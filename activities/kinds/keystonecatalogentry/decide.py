@@ -5,33 +5,37 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 
-from activities.api import gates, ownership
-from activities.api.child import Child
-from activities.api.children import ChildManifests, ChildState, Phase, default_ownership_marks
-from activities.api.controlplane import PLANE_TYPES, ControlPlane
-from activities.api.decision import Body, Decision, Observed, Write, WriteOperation, reference_to, write
-from activities.api.kinds import KORC_SERVICE, LEASE
-from activities.api.naming import CLAIMS, claim_name
-from activities.api.order import OrderRef
-from activities.api.payloads import ObservedOrder
-from activities.api.removal import Keeps, decide_removal
-from activities.api.verdict import FROZEN_SECONDS
-from activities.keystone import adoption, korc, lookup, provisioning, updates
-from activities.keystone.catalog import (
+from activities.api.children import ownership
+from activities.api.children.manifests import ChildManifests, default_ownership_marks
+from activities.api.children.model import Child
+from activities.api.children.naming import CLAIMS, claim_name
+from activities.api.children.removal import Keeps, decide_removal
+from activities.api.children.state import ChildState, Phase
+from activities.api.kubernetes.kinds import KORC_SERVICE, LEASE
+from activities.api.orders import gates
+from activities.api.orders.identity import OrderRef
+from activities.api.orders.verdict import FROZEN_SECONDS
+from activities.api.planes.controlplane import PLANE_TYPES, ControlPlane
+from activities.api.specs.keystonecatalogentry import KeystoneCatalogEntrySpec
+from activities.api.steps.decision import Body, Decision, Observed, Write, WriteOperation, reference_to, write
+from activities.api.steps.payloads import ObservedOrder
+from activities.keystone import korc
+from activities.keystone.catalog.endpoints import managed_endpoints
+from activities.keystone.catalog.services import (
     CatalogManifests,
     EndpointSuffixes,
     decide_condition,
     decide_endpoints,
     describe_regionless_endpoints,
     kept_endpoints,
-    managed_endpoints,
 )
-from activities.keystone.child import blocked_decision, import_manifest, reasons_by_phase
+from activities.keystone.children import adoption, provisioning, updates
+from activities.keystone.children.lifecycle import blocked_decision, import_manifest, reasons_by_phase
 from activities.keystone.declared import ENDPOINTS, PROOFS, REGIONS, SERVICES
-from activities.keystone.lookup import Lookup, LookupPending, ResourceFound, ResourceGone, look_up
-from activities.keystone.probing import ImmutableName, ManagedResource, acquire_claim, delete_stale_probe
+from activities.keystone.lookups import existence
+from activities.keystone.lookups.collisions import ImmutableName, ManagedResource, acquire_claim, delete_stale_probe
+from activities.keystone.lookups.existence import Lookup, LookupPending, ResourceFound, ResourceGone, look_up
 from activities.kinds.keystonecatalogentry import reasons
-from activities.kinds.keystonecatalogentry.spec import KeystoneCatalogEntrySpec
 
 # -- service type ------------------------------------------------------------------------------------------------------
 # Decides whether the order may have its service type.
@@ -65,14 +69,14 @@ class ServiceType:
         return claim_name(self.children.plane.key, "ServiceType", "", self.names[0])
 
     def probe(self, name: str, own_id: str) -> Body:
-        body = import_manifest(self.children, KORC_SERVICE, f"{STEM}-{name}{lookup.PROBE}", {"type": name})
+        body = import_manifest(self.children, KORC_SERVICE, f"{STEM}-{name}{existence.PROBE}", {"type": name})
         return {**body, "metadata": {**body["metadata"], "annotations": {_OWN: own_id}}}
 
     @property
     def proof(self) -> Body:
         plane = self.children.plane
-        name = self.children.name(f"{STEM}s{lookup.PROBE}")
-        return lookup.proof_for(name, KORC_SERVICE, self.children.marks, plane, plane.cred_ref)
+        name = self.children.name(f"{STEM}s{existence.PROBE}")
+        return existence.proof_for(name, KORC_SERVICE, self.children.marks, plane, plane.cred_ref)
 
 
 def claim_service_type(order: OrderRef, type_: ServiceType, observed: Observed) -> ChildState:
@@ -232,7 +236,7 @@ def decide(order: EntryOrder, observed: Observed) -> Decision:
 def _is_supported_child(children: ChildManifests, child: Child) -> bool:
     """True if a KeystoneCatalogEntry with some spec would create a child of this name."""
     suffix = child.metadata.name.removeprefix(children.marks.prefix)
-    if suffix in ("service", "region") or suffix.endswith(lookup.PROBE):
+    if suffix in ("service", "region") or suffix.endswith(existence.PROBE):
         return True
     is_of_own_service = korc.declared_resource(child).get("serviceRef") == children.name("service")
     return is_of_own_service and bool(re.fullmatch(f"endpoint-(public|internal|admin)({_PLAIN})?", suffix))
@@ -301,7 +305,7 @@ def _delete_finished_probes(order: EntryOrder, states: Sequence[ChildState], obs
     deletions = []
     for child in observed.children.values():
         name = child.metadata.name
-        is_probe = name.startswith(children.name(STEM)) and name.endswith(lookup.PROBE)
+        is_probe = name.startswith(children.name(STEM)) and name.endswith(existence.PROBE)
         if is_probe and children.marks.owns(child.metadata) and not child.deleting:
             deletions.append(write(WriteOperation.DELETE, reference_to(child)))
     return deletions

@@ -2,12 +2,12 @@
 
 from dataclasses import replace
 
-from activities.api.declaration import ConditionType, Identity, OrderKind, Removal
-from activities.api.gates import AwaitedDependency
-from activities.api.kinds import KEYSTONE_CATALOG_ENTRY, KORC_SERVICE
+from activities.api.kubernetes.kinds import KEYSTONE_CATALOG_ENTRY, KORC_SERVICE
+from activities.api.orders.declaration import ConditionType, Identity, OrderKind, Removal
+from activities.api.orders.gates import AwaitedDependency
+from activities.api.specs.keystonecatalogentry import KeystoneCatalogEntrySpec
 from activities.keystone.declared import DISABLE_ENDPOINTS, FOR_RESOURCES, keystone_inspection
 from activities.kinds.keystonecatalogentry import decide, reasons
-from activities.kinds.keystonecatalogentry.spec import KeystoneCatalogEntrySpec
 
 CATALOG_READY = ConditionType(
     reasons.CATALOG_READY, metric="KeystoneCatalogEntryProvision", error=reasons.ERROR, collision=reasons.COLLISION

@@ -4,15 +4,15 @@ from functools import partial
 
 from os_service_types import ServiceTypes
 
-from activities.api.decision import Decision
-from activities.api.kinds import KORC_ENDPOINT, KORC_REGION, KORC_SERVICE, LEASE
+from activities.api.kubernetes.kinds import KORC_ENDPOINT, KORC_REGION, KORC_SERVICE, LEASE
+from activities.api.specs.keystonecatalogentry import KeystoneCatalogEntrySpec
+from activities.api.steps.decision import Decision
 from activities.engine.context import StepContext
 from activities.engine.steps import step
-from activities.keystone.catalog import CatalogManifests
-from activities.keystone.lookup import proof_kind
+from activities.keystone.catalog.services import CatalogManifests
+from activities.keystone.lookups.existence import proof_kind
 from activities.kinds.keystonecatalogentry import kind
 from activities.kinds.keystonecatalogentry.decide import SUFFIXES, EntryOrder, ServiceType, decide
-from activities.kinds.keystonecatalogentry.spec import KeystoneCatalogEntrySpec
 
 _TYPES = ServiceTypes()
 """The table of aliases that keystoneauth uses. It is part of the package."""

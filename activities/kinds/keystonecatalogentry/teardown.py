@@ -1,6 +1,6 @@
 """The compensation of a KeystoneCatalogEntry."""
 
-from activities.api.removal import RemovalDecision
+from activities.api.children.removal import RemovalDecision
 from activities.engine.context import StepContext
 from activities.engine.steps import compensation
 from activities.engine.teardown import delete_children

@@ -2,23 +2,19 @@
 
 from dataclasses import replace
 
-from activities.api.child import Child
-from activities.api.children import ChildManifests, ChildState, Phase
-from activities.api.controlplane import ControlPlane
-from activities.api.decision import (
-    Decision,
-    Observed,
-    WriteOperation,
-    mention,
-    reference_to,
-    write,
-)
-from activities.api.naming import keystone_name_key
-from activities.api.order import OrderRef
-from activities.api.plane_spec import AllowedProject
-from activities.api.verdict import FROZEN_SECONDS, REFRESH_SECONDS, Verdict, not_ready
-from activities.keystone import findings, korc, probing, projects, provisioning, retention, updates
-from activities.keystone.child import (
+from activities.api.children.manifests import ChildManifests
+from activities.api.children.model import Child
+from activities.api.children.naming import keystone_name_key
+from activities.api.children.state import ChildState, Phase
+from activities.api.orders.identity import OrderRef
+from activities.api.orders.verdict import FROZEN_SECONDS, REFRESH_SECONDS, Verdict, not_ready
+from activities.api.planes.controlplane import ControlPlane
+from activities.api.planes.plane_spec import AllowedProject
+from activities.api.specs.keystoneproject import KeystoneProjectSpec, KeystoneProjectStatus
+from activities.api.steps.decision import Decision, Observed, WriteOperation, mention, reference_to, write
+from activities.keystone import korc, projects
+from activities.keystone.children import provisioning, updates
+from activities.keystone.children.lifecycle import (
     blocked_decision,
     decide_child,
     force_korc_retry,
@@ -26,8 +22,9 @@ from activities.keystone.child import (
     retry_terminal_error,
     set_deletion_policy,
 )
+from activities.keystone.deletion import retention
+from activities.keystone.lookups import collisions, findings
 from activities.kinds.keystoneproject import manifests, reasons
-from activities.kinds.keystoneproject.spec import KeystoneProjectSpec, KeystoneProjectStatus
 
 # -- condition ---------------------------------------------------------------------------------------------------------
 # Turns the state of a KeystoneProject's child into the order's False condition.
@@ -72,12 +69,12 @@ def decide_existing(
         verdict = _not_allowed_verdict(order, spec_project, children)
         return with_values_to_restore(verdict, order, spec_project, children.plane, live)
 
-    resource = probing.ManagedResource(
+    resource = collisions.ManagedResource(
         child=manifests.imported_project(children, allowed_project.id),
         probe=manifests.probe_by_id(children, allowed_project.id),
         claim="",
         marks=children.marks,
-        wording=probing.MessageParts(title=str(allowed_project), scope="Keystone"),
+        wording=collisions.MessageParts(title=str(allowed_project), scope="Keystone"),
     )
     domain_resource = replace(resource, probe=manifests.domain(children, allowed_project.domain_name))
     if observed.get(resource.child) is None:
@@ -88,7 +85,7 @@ def decide_existing(
     state = _decide_import(resource, allowed_project, observed)
     if not state.ready or live is None:
         return blocked_project_decision(children.plane, state)
-    if waiting := probing.wait_for_probe(domain_resource, observed, probing.BEFORE_WRITE):
+    if waiting := collisions.wait_for_probe(domain_resource, observed, collisions.BEFORE_WRITE):
         return blocked_project_decision(children.plane, waiting)
     decision = _report_imported_project(live, domain_resource, allowed_project, observed)
     return replace(decision, writes=(*decision.writes, *updates.with_probe_deletion(resource, observed, state).writes))
@@ -162,13 +159,13 @@ def _not_allowed_verdict(order: OrderRef, spec_project: AllowedProject, children
 
 
 def _import_once_checked(
-    resource: probing.ManagedResource,
-    domain_resource: probing.ManagedResource,
+    resource: collisions.ManagedResource,
+    domain_resource: collisions.ManagedResource,
     allowed_project: AllowedProject,
     observed: Observed,
 ) -> ChildState:
     """Creates the child once Keystone has shown that the allowed id has the allowed name and domain."""
-    waits = [probing.wait_for_probe(each, observed, probing.BEFORE_WRITE) for each in (domain_resource, resource)]
+    waits = [collisions.wait_for_probe(each, observed, collisions.BEFORE_WRITE) for each in (domain_resource, resource)]
     if pending := [wait for wait in waits if wait is not None]:
         return replace(pending[0], writes=tuple(next_write for wait in pending for next_write in wait.writes))
     probe = resource.live_probe(observed)
@@ -185,8 +182,8 @@ def _import_once_checked(
         problem = _describe_mismatch(probe, domain, allowed_project)
     if problem:
         repeats = (
-            *probing.delete_stale_probe(resource.probe, probe, observed),
-            *probing.delete_stale_probe(domain_resource.probe, domain, observed),
+            *collisions.delete_stale_probe(resource.probe, probe, observed),
+            *collisions.delete_stale_probe(domain_resource.probe, domain, observed),
         )
         message = (
             f"{problem} Ask the platform team to correct the entry for {allowed_project} in the ControlPlane's"
@@ -201,7 +198,7 @@ def _import_once_checked(
 
 
 def _decide_import(
-    resource: probing.ManagedResource, allowed_project: AllowedProject, observed: Observed
+    resource: collisions.ManagedResource, allowed_project: AllowedProject, observed: Observed
 ) -> ChildState:
     """Returns the child's state. K-ORC stops after a 404, which a gateway may have sent, so it is made to try again."""
     state = decide_child(resource.child, resource.marks, observed)
@@ -214,7 +211,7 @@ def _decide_import(
 
 
 def _report_imported_project(
-    live: Child, domain_resource: probing.ManagedResource, allowed_project: AllowedProject, observed: Observed
+    live: Child, domain_resource: collisions.ManagedResource, allowed_project: AllowedProject, observed: Observed
 ) -> Decision:
     """Reports the project as K-ORC has last read it. While it cannot be used, K-ORC is made to read it again."""
     domain = domain_resource.live_probe(observed)
@@ -250,7 +247,7 @@ def _report_imported_project(
         verdict = Verdict(type=reasons.PROJECT_READY, status=True, reason=reasons.PROVISIONED, message=message)
         return Decision(verdict=verdict, fields=fields)
 
-    writes = probing.delete_stale_probe(domain_resource.probe, domain, observed) if difference else ()
+    writes = collisions.delete_stale_probe(domain_resource.probe, domain, observed) if difference else ()
     if korc.is_idle(live) and korc.is_forced_retry_due(live, observed):
         writes += (force_korc_retry(live, observed.now),)
     verdict = not_ready(reasons.PROJECT_READY, reason, message)
@@ -353,7 +350,9 @@ def _describe_deletion_effect(spec: KeystoneProjectSpec, live: Child, plane: Con
     return effect
 
 
-def _managed_project(order: OrderRef, spec: KeystoneProjectSpec, children: ChildManifests) -> probing.ManagedResource:
+def _managed_project(
+    order: OrderRef, spec: KeystoneProjectSpec, children: ChildManifests
+) -> collisions.ManagedResource:
     """Describes the Project, the probe that searches for its name first, and the claim on that name."""
     plane = children.plane
     name = spec.effective_name(order.name)
@@ -362,13 +361,13 @@ def _managed_project(order: OrderRef, spec: KeystoneProjectSpec, children: Child
         "Existing projects are never adopted. For a new project, order a different projectName. To use the"
         f" existing project, set existing: true and ask the platform team to run `{command}`."
     )
-    return probing.ManagedResource(
+    return collisions.ManagedResource(
         child=manifests.project(children, name, spec.description),
         probe=manifests.probe(children, name),
         claim=manifests.claim(plane, name),
-        immutable=probing.ImmutableName("projectName", lambda _type, other: manifests.claim(plane, other)),
+        immutable=collisions.ImmutableName("projectName", lambda _type, other: manifests.claim(plane, other)),
         marks=children.marks,
-        wording=probing.MessageParts(
+        wording=collisions.MessageParts(
             title=f"project {name!r}",
             scope=f"domain {plane.admin_domain!r}",
             remedy=remedy,

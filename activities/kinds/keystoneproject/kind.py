@@ -2,13 +2,13 @@
 
 from dataclasses import replace
 
-from activities.api.declaration import ConditionType, Identity, OnRequest, OrderKind, Removal
-from activities.api.gates import AwaitedDependency
-from activities.api.kinds import KEYSTONE_PROJECT, KORC_PROJECT
+from activities.api.kubernetes.kinds import KEYSTONE_PROJECT, KORC_PROJECT
+from activities.api.orders.declaration import ConditionType, Identity, OnRequest, OrderKind, Removal
+from activities.api.orders.gates import AwaitedDependency
+from activities.api.specs.keystoneproject import KeystoneProjectSpec, KeystoneProjectStatus
 from activities.keystone.declared import DISABLE_PROJECT, FOR_RESOURCES, keystone_inspection
 from activities.keystone.projects import requested_quotas
 from activities.kinds.keystoneproject import manifests, quotas, reasons, removal
-from activities.kinds.keystoneproject.spec import KeystoneProjectSpec, KeystoneProjectStatus
 
 PROJECT_READY = ConditionType(
     reasons.PROJECT_READY, metric="KeystoneProjectProvision", error=reasons.ERROR, collision=reasons.COLLISION

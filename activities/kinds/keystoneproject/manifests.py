@@ -5,19 +5,19 @@ A manifest is complete and deterministic, so applying it twice changes nothing.
 
 from functools import partial
 
-from activities.api.child import Child
-from activities.api.children import ChildManifests, default_ownership_marks
-from activities.api.controlplane import ControlPlane
-from activities.api.decision import Body, Observed
-from activities.api.declaration import own_claim
-from activities.api.kinds import KORC_DOMAIN, KORC_PROJECT
-from activities.api.naming import claim_name
-from activities.api.order import OrderRef
-from activities.api.payloads import ObservedOrder
+from activities.api.children.manifests import ChildManifests, default_ownership_marks
+from activities.api.children.model import Child
+from activities.api.children.naming import claim_name
+from activities.api.kubernetes.kinds import KORC_DOMAIN, KORC_PROJECT
+from activities.api.orders.declaration import own_claim
+from activities.api.orders.identity import OrderRef
+from activities.api.planes.controlplane import ControlPlane
+from activities.api.specs.keystoneproject import KeystoneProjectSpec, KeystoneProjectStatus
+from activities.api.steps.decision import Body, Observed
+from activities.api.steps.payloads import ObservedOrder
 from activities.keystone import projects
-from activities.keystone.child import import_manifest, managed_manifest
-from activities.keystone.lookup import with_import_spec
-from activities.kinds.keystoneproject.spec import KeystoneProjectSpec, KeystoneProjectStatus
+from activities.keystone.children.lifecycle import import_manifest, managed_manifest
+from activities.keystone.lookups.existence import with_import_spec
 
 marks = partial(default_ownership_marks, "project")
 

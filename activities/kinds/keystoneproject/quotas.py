@@ -17,16 +17,17 @@ from typing import Any, NamedTuple
 
 from pydantic import AwareDatetime, Field, ValidationError
 
-from activities.api.child import Child
-from activities.api.children import ChildManifests
-from activities.api.decision import Decision, Observed, Write, patch, reference_to
-from activities.api.meta import Model
-from activities.api.order import OrderRef
-from activities.api.payloads import StepInput
-from activities.api.plane_spec import SERVICE_NAMES, QuotaUsage, QuotaValues, describe_quotas
-from activities.api.poll_intervals import FIRST_PAUSE
-from activities.api.verdict import REFRESH_SECONDS, Verdict, not_ready
-from activities.keystone import adoption, ids, projects
+from activities.api.children.manifests import ChildManifests
+from activities.api.children.model import Child
+from activities.api.kubernetes.meta import Model
+from activities.api.orders.identity import OrderRef
+from activities.api.orders.verdict import REFRESH_SECONDS, Verdict, not_ready
+from activities.api.planes.plane_spec import SERVICE_NAMES, QuotaUsage, QuotaValues, describe_quotas
+from activities.api.steps.decision import Decision, Observed, Write, patch, reference_to
+from activities.api.steps.payloads import StepInput
+from activities.api.steps.poll_intervals import FIRST_PAUSE
+from activities.keystone import projects
+from activities.keystone.children import adoption, ids
 from activities.kinds.keystoneproject import manifests, reasons
 
 RECORD = "c5c3.io/quotas"

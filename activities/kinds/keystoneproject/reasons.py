@@ -1,6 +1,6 @@
 """KeystoneProject's conditions and their reasons (the CRD reference lists them)."""
 
-from activities.keystone import child
+from activities.keystone.children import lifecycle
 
 PROJECT_READY = "ProjectReady"
 QUOTAS_READY = "QuotasReady"
@@ -8,7 +8,7 @@ QUOTAS_READY = "QuotasReady"
 PROVISIONED = "ProjectProvisioned"
 COLLISION = "ProjectCollision"
 NOT_ALLOWED = "ProjectNotAllowed"
-PROBING = child.PROBING
+PROBING = lifecycle.PROBING
 WAITING = "WaitingForProject"
 FAILED = "ProjectFailed"
 ERROR = "ProjectError"

@@ -4,27 +4,21 @@ The spec's policy may not have reached the child: the order was frozen, the proj
 before the deletion. So the removal reads the spec too, and deletes no child until the Project agrees with it.
 
 The policy applies only to the project that the spec names. If the child has another one, that project is retained.
-`activities.keystone.retention` has the other reasons, which apply to a KeystoneService too.
+`activities.keystone.deletion.retention` has the other reasons, which apply to a KeystoneService too.
 """
 
-from activities.api.child import Child
-from activities.api.decision import (
-    Observed,
-    Write,
-    mention,
-    reference_to,
-)
-from activities.api.kinds import KORC_PROJECT
-from activities.api.ownership import OwnershipMarks
-from activities.api.payloads import StepInput
-from activities.api.removal import RemovalDecision, decide_removal
-from activities.keystone import adoption, confirmation, projects, retention
-from activities.keystone.child import (
-    has_no_login,
-    set_deletion_policy,
-)
+from activities.api.children.model import Child
+from activities.api.children.ownership import OwnershipMarks
+from activities.api.children.removal import RemovalDecision, decide_removal
+from activities.api.kubernetes.kinds import KORC_PROJECT
+from activities.api.specs.keystoneproject import KeystoneProjectSpec
+from activities.api.steps.decision import Observed, Write, mention, reference_to
+from activities.api.steps.payloads import StepInput
+from activities.keystone import projects
+from activities.keystone.children import adoption
+from activities.keystone.children.lifecycle import has_no_login, set_deletion_policy
 from activities.keystone.declared import PROJECTS, PROOFS
-from activities.kinds.keystoneproject.spec import KeystoneProjectSpec
+from activities.keystone.deletion import confirmation, retention
 
 CHILDREN = (PROJECTS, *PROOFS)
 

@@ -8,13 +8,14 @@ from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 
-from activities.api.child import Child
-from activities.api.concurrency import run_concurrently
-from activities.api.controlplane import parse_plane_for_namespace
-from activities.api.decision import Decision, parse_child
-from activities.api.kinds import CONTROL_PLANE, KORC_DOMAIN, KORC_PROJECT
-from activities.api.naming import CLAIMS
-from activities.api.payloads import StepInput
+from activities.api.children.model import Child
+from activities.api.children.naming import CLAIMS
+from activities.api.kubernetes.kinds import CONTROL_PLANE, KORC_DOMAIN, KORC_PROJECT
+from activities.api.planes.controlplane import parse_plane_for_namespace
+from activities.api.specs.keystoneproject import KeystoneProjectSpec
+from activities.api.steps.concurrency import run_concurrently
+from activities.api.steps.decision import Decision, parse_child
+from activities.api.steps.payloads import StepInput
 from activities.clients.errors import OpenStackError
 from activities.clients.openstack.sessions import AdminSession
 from activities.engine import claims
@@ -25,7 +26,6 @@ from activities.keystone import projects
 from activities.keystone.steps.projects import OPENSTACK_SECONDS, read_admin_credential, read_quotas, record_retention
 from activities.kinds.keystoneproject import kind, manifests, quotas
 from activities.kinds.keystoneproject.decide import decide
-from activities.kinds.keystoneproject.spec import KeystoneProjectSpec
 
 _log = logging.getLogger(__name__)
 

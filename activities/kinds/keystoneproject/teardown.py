@@ -3,8 +3,8 @@
 import logging
 from functools import partial
 
-from activities.api.concurrency import run_concurrently
-from activities.api.removal import RemovalDecision
+from activities.api.children.removal import RemovalDecision
+from activities.api.steps.concurrency import run_concurrently
 from activities.engine.context import StepContext
 from activities.engine.steps import compensation
 from activities.keystone.steps.projects import prepare_project_deletion

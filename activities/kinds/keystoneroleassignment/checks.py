@@ -3,24 +3,27 @@
 import json
 from collections.abc import Mapping, Sequence
 
-from activities.api.child import Child
-from activities.api.children import ChildManifests, ChildState, Phase
-from activities.api.controlplane import ControlPlane
-from activities.api.decision import Body, Observed, WriteOperation, write
-from activities.api.kinds import KORC_DOMAIN, KORC_KEYSTONE_GROUP, KORC_ROLE, KORC_ROLE_ASSIGNMENT, Kind
-from activities.api.naming import keystone_name_key, order_from_labels
-from activities.api.order import OrderRef
-from activities.api.payloads import StepInput
-from activities.api.references import Spec, name_at, referenced_orders
-from activities.api.verdict import REFRESH_SECONDS, Verdict, not_ready
-from activities.keystone import adoption, korc, lookup, membership, probing, projects
-from activities.keystone.child import import_manifest
-from activities.keystone.ids import reported_grant
-from activities.keystone.lookup import Lookup, LookupPending, ResourceFound, ResourceGone, look_up
+from activities.api.children.manifests import ChildManifests
+from activities.api.children.model import Child
+from activities.api.children.naming import keystone_name_key, order_from_labels
+from activities.api.children.state import ChildState, Phase
+from activities.api.kubernetes.kinds import KORC_DOMAIN, KORC_KEYSTONE_GROUP, KORC_ROLE, KORC_ROLE_ASSIGNMENT, Kind
+from activities.api.orders.identity import OrderRef
+from activities.api.orders.references import Spec, name_at, referenced_orders
+from activities.api.orders.verdict import REFRESH_SECONDS, Verdict, not_ready
+from activities.api.planes.controlplane import ControlPlane
+from activities.api.specs.keystoneroleassignment import KeystoneRoleAssignmentSpec
+from activities.api.steps.decision import Body, Observed, WriteOperation, write
+from activities.api.steps.payloads import StepInput
+from activities.keystone import korc, membership, projects
+from activities.keystone.children import adoption
+from activities.keystone.children.ids import reported_grant
+from activities.keystone.children.lifecycle import import_manifest
+from activities.keystone.lookups import collisions, existence
+from activities.keystone.lookups.existence import Lookup, LookupPending, ResourceFound, ResourceGone, look_up
 from activities.keystone.messages import Edits, describe_edits, differences
 from activities.kinds.keystoneroleassignment import claim, reasons
 from activities.kinds.keystoneroleassignment.group import group_key, group_of
-from activities.kinds.keystoneroleassignment.spec import KeystoneRoleAssignmentSpec
 
 # -- refusals ----------------------------------------------------------------------------------------------------------
 # Refuses a KeystoneRoleAssignment before any child is read. A refusal leaves an existing assignment in place.
@@ -102,8 +105,8 @@ def rejection_verdict(reason: str, message: str) -> Verdict:
 # Such a project needs the plane's consent, and its team's group often has the ordered role already. K-ORC would adopt
 # that grant and revoke it with the order. So a group's grant is looked up before the order claims it.
 
-_PROBE = f"assignment-existing{lookup.BY_FILTER}"
-_PROOF = f"assignment-existing{lookup.PROOF_AFTER}"
+_PROBE = f"assignment-existing{existence.BY_FILTER}"
+_PROOF = f"assignment-existing{existence.PROOF_AFTER}"
 
 
 def check_project_allowed(order: OrderRef, plane: ControlPlane, project: Child | None) -> Verdict | None:
@@ -134,15 +137,15 @@ def check_not_already_granted(
     """
     plane = children.plane
     probe = import_manifest(children, KORC_ROLE_ASSIGNMENT, _PROBE, assignment["spec"]["resource"])
-    proof = lookup.proof_for(children.name(_PROOF), KORC_ROLE_ASSIGNMENT, children.marks, plane, plane.cred_ref)
+    proof = existence.proof_for(children.name(_PROOF), KORC_ROLE_ASSIGNMENT, children.marks, plane, plane.cred_ref)
     message = f"Checking whether the {description} is already assigned in Keystone"
     match look_up(Lookup(probes=[probe], proof=proof, marks=children.marks, message=message), observed):
         case LookupPending() as asking:
             return asking.state()
         case ResourceFound(live):
-            repeat = probing.delete_stale_probe(probe, live, observed)
+            repeat = collisions.delete_stale_probe(probe, live, observed)
             return ChildState(phase=Phase.COLLISION, message=_describe_collision(description), writes=repeat)
-        case ResourceGone(proved) if korc.age(proved, observed.now) > 2 * lookup.TRUST:
+        case ResourceGone(proved) if korc.age(proved, observed.now) > 2 * existence.TRUST:
             # The result is too old to trust because the reconciliation was interrupted, so repeat the probe.
             return LookupPending(message, (write(WriteOperation.DELETE, probe),)).state()
         case _:

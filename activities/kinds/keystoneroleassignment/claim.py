@@ -17,9 +17,13 @@ A Lease belongs to the order whose labels it has. They stay the same if the orde
 
 from typing import Any
 
-from activities.api.child import Child
-from activities.api.children import ChildManifests
-from activities.api.decision import (
+from activities.api.children.manifests import ChildManifests
+from activities.api.children.model import Child
+from activities.api.children.naming import CLAIMS, GRANT, claim_name
+from activities.api.children.removal import RemovalDecision
+from activities.api.kubernetes.kinds import KORC_KEYSTONE_GROUP, KORC_ROLE_ASSIGNMENT, LEASE
+from activities.api.orders.identity import OrderRef
+from activities.api.steps.decision import (
     Body,
     Observed,
     Write,
@@ -30,14 +34,12 @@ from activities.api.decision import (
     reference_to,
     write,
 )
-from activities.api.kinds import KORC_KEYSTONE_GROUP, KORC_ROLE_ASSIGNMENT, LEASE
-from activities.api.naming import CLAIMS, GRANT, claim_name
-from activities.api.order import OrderRef
-from activities.api.removal import RemovalDecision
-from activities.keystone import adoption, korc, revocation
-from activities.keystone.child import detach, detach_without_login
-from activities.keystone.ids import GRANT_IDS, Grant, recorded_grant, reported_grant
-from activities.keystone.lookup import PROBE
+from activities.keystone import korc
+from activities.keystone.children import adoption
+from activities.keystone.children.ids import GRANT_IDS, Grant, recorded_grant, reported_grant
+from activities.keystone.children.lifecycle import detach, detach_without_login
+from activities.keystone.deletion import revocation
+from activities.keystone.lookups.existence import PROBE
 
 _LEFT = "stopped managing a role assignment: another order owns it, so it is kept in Keystone"
 
@@ -84,7 +86,7 @@ def current_grant(children: ChildManifests, observed: Observed) -> Grant | None:
 
 
 def lease(children: ChildManifests, grant: Grant) -> dict[str, Any]:
-    """Identifies the grant's Lease. Its name omits the plane's, which a lockout cannot tell from the children."""
+    """Identifies the grant's Lease. Its name omits the plane's, which `revoke` cannot tell from the children."""
     name = claim_name("", KORC_ROLE_ASSIGNMENT.kind, grant.project, f"{grant.actor}/{grant.role}", case_sensitive=True)
     return reference(LEASE, children.plane.namespace, name)
 

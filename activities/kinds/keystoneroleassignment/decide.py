@@ -4,11 +4,14 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from functools import partial
 
-from activities.api import ownership
-from activities.api.child import Child
-from activities.api.children import ChildManifests, ChildState, Phase, has_apply_write, worst_unready_state, writes_of
-from activities.api.decision import Body, Decision, Observed, mention, reference_to
-from activities.api.kinds import (
+from activities.api.children import ownership
+from activities.api.children.manifests import ChildManifests
+from activities.api.children.model import Child
+from activities.api.children.naming import keystone_name_key, order_from_labels
+from activities.api.children.ownership import OwnershipMarks, includes
+from activities.api.children.removal import decide_removal
+from activities.api.children.state import ChildState, Phase, has_apply_write, worst_unready_state, writes_of
+from activities.api.kubernetes.kinds import (
     KEYSTONE_ROLE_ASSIGNMENT,
     KORC_DOMAIN,
     KORC_GROUP,
@@ -16,19 +19,19 @@ from activities.api.kinds import (
     KORC_ROLE,
     KORC_ROLE_ASSIGNMENT,
 )
-from activities.api.naming import keystone_name_key, order_from_labels
-from activities.api.order import OrderRef
-from activities.api.ownership import OwnershipMarks, includes
-from activities.api.plane_spec import Group
-from activities.api.removal import decide_removal
-from activities.api.verdict import REFRESH_SECONDS, Verdict, not_ready
-from activities.keystone import adoption, findings, korc, projects, role_assignment
-from activities.keystone.child import PROBING, blocked_decision, decide_child
+from activities.api.orders.identity import OrderRef
+from activities.api.orders.verdict import REFRESH_SECONDS, Verdict, not_ready
+from activities.api.planes.plane_spec import Group
+from activities.api.steps.decision import Body, Decision, Observed, mention, reference_to
+from activities.keystone import korc, projects, role_assignment
+from activities.keystone.children import adoption
+from activities.keystone.children.ids import Grant, known_id
+from activities.keystone.children.lifecycle import PROBING, blocked_decision, decide_child
 from activities.keystone.declared import ASSIGNMENTS, GROUPS, PROJECTS, PROOFS, USERS
-from activities.keystone.ids import Grant, known_id
-from activities.keystone.lookup import PROBE
+from activities.keystone.deletion.revocation import revocations
+from activities.keystone.lookups import findings
+from activities.keystone.lookups.existence import PROBE
 from activities.keystone.membership import WAITING_FOR_PROJECT, WAITING_FOR_USER, GroupMembership, Membership
-from activities.keystone.revocation import revocations
 from activities.kinds.keystoneroleassignment import checks, claim, manifests, reasons
 from activities.kinds.keystoneroleassignment.checks import rejection_verdict
 from activities.kinds.keystoneroleassignment.group import decide_group, imports_other_group

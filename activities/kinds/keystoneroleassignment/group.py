@@ -9,12 +9,13 @@ differs from the ordered one in nothing but case. Two orders that reach one grou
 import unicodedata
 from dataclasses import replace
 
-from activities.api.children import ChildManifests, ChildState, Phase
-from activities.api.controlplane import ControlPlane
-from activities.api.decision import Body, Observed, WriteOperation, write
-from activities.api.plane_spec import Group
+from activities.api.children.manifests import ChildManifests
+from activities.api.children.state import ChildState, Phase
+from activities.api.planes.controlplane import ControlPlane
+from activities.api.planes.plane_spec import Group
+from activities.api.steps.decision import Body, Observed, WriteOperation, write
 from activities.keystone import korc, role_assignment
-from activities.keystone.child import decide_child
+from activities.keystone.children.lifecycle import decide_child
 from activities.kinds.keystoneroleassignment import manifests
 
 _NO_SUCH_GROUP = "Could not find group"

@@ -2,9 +2,8 @@
 
 from functools import partial
 
-from activities.api.children import ChildManifests, default_ownership_marks
-from activities.api.decision import Body
-from activities.api.kinds import (
+from activities.api.children.manifests import ChildManifests, default_ownership_marks
+from activities.api.kubernetes.kinds import (
     KORC_DOMAIN,
     KORC_KEYSTONE_GROUP,
     KORC_PROJECT,
@@ -12,8 +11,9 @@ from activities.api.kinds import (
     KORC_ROLE_ASSIGNMENT,
     KORC_USER,
 )
-from activities.api.plane_spec import Group
-from activities.keystone.child import import_manifest, managed_manifest
+from activities.api.planes.plane_spec import Group
+from activities.api.steps.decision import Body
+from activities.keystone.children.lifecycle import import_manifest, managed_manifest
 from activities.keystone.membership import GroupMembership, Membership
 
 marks = partial(default_ownership_marks, "roleassignment")

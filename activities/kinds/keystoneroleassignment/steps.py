@@ -4,9 +4,7 @@ from functools import partial
 
 from temporalio.exceptions import ApplicationError
 
-from activities.api.concurrency import run_concurrently
-from activities.api.decision import Decision, reference
-from activities.api.kinds import (
+from activities.api.kubernetes.kinds import (
     KORC_DOMAIN,
     KORC_KEYSTONE_GROUP,
     KORC_PROJECT,
@@ -15,17 +13,19 @@ from activities.api.kinds import (
     LEASE,
     Kind,
 )
-from activities.api.payloads import TRANSPORT_RETRY_FAILED, PrefixState
-from activities.api.verdict import Verdict
+from activities.api.orders.verdict import Verdict
+from activities.api.steps.concurrency import run_concurrently
+from activities.api.steps.decision import Decision, reference
+from activities.api.steps.payloads import TRANSPORT_RETRY_FAILED, PrefixState
 from activities.engine.context import StepContext
 from activities.engine.projection import Projection
 from activities.engine.steps import step
-from activities.keystone.ids import Grant
-from activities.keystone.lookup import proof_kind
+from activities.keystone.children.ids import Grant
+from activities.keystone.deletion.revocation import domain_of, revocations
+from activities.keystone.lookups.existence import proof_kind
 from activities.keystone.membership import GroupMembership, Membership
-from activities.keystone.revocation import domain_of, revocations
-from activities.keystone.steps import membership
-from activities.keystone.steps.removal import read_assignment_references
+from activities.keystone.steps.deletion import read_assignment_references
+from activities.kinds import membership
 from activities.kinds.keystoneroleassignment import checks, claim, decide, kind, manifests, reasons
 from activities.kinds.keystoneroleassignment.group import group_of
 

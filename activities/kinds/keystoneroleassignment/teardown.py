@@ -1,24 +1,15 @@
 """The compensation of a KeystoneRoleAssignment, and its cutoff."""
 
-from activities.api.decision import Observed
-from activities.api.kinds import (
-    KORC_PROJECT,
-    KORC_ROLE,
-    KORC_ROLE_ASSIGNMENT,
-    LEASE,
-)
-from activities.api.lockout import Lockout
-from activities.api.owners import namespace_label
-from activities.api.references import name_at
-from activities.api.removal import LockoutProgress, RemovalDecision, nothing_to_do
+from activities.api.children.removal import RemovalDecision
+from activities.api.kubernetes.kinds import KORC_ROLE_ASSIGNMENT, LEASE
+from activities.api.orders.references import name_at
+from activities.api.revoke.owners import namespace_label
+from activities.api.steps.decision import Observed
 from activities.engine import references
 from activities.engine.context import StepContext
-from activities.engine.steps import compensation, implements
+from activities.engine.steps import compensation
 from activities.engine.teardown import delete_children
-from activities.keystone import cutoffs
-from activities.keystone.lookup import proof_kind
 from activities.keystone.messages import without_edits
-from activities.keystone.steps.removal import read_assignment_references
 from activities.kinds.keystoneroleassignment import checks, claim, decide, kind
 from activities.kinds.keystoneroleassignment.steps import GRANT_KINDS, read_existing_grant
 
@@ -59,22 +50,3 @@ async def _read_possible_sharers(ctx: StepContext, observed: Observed) -> set[st
     inputs = without_edits(ctx.inputs, checks.find_edits(ctx.inputs, ctx.children, observed))
     names = {field: name_at(inputs.order.spec, field) for field in ("userRef", "projectRef")}
     return checks.possible_sharers(inputs, await references.list_referring_orders(ctx, ctx.kind.resource, names))
-
-
-@implements(kind.WITHDRAW_ROLE)
-async def withdraw_role(ctx: StepContext, lockout: Lockout) -> LockoutProgress:
-    """Revokes the role for a lockout if the grant is this order's, and then releases the Lease."""
-    if lockout.undo:
-        # There is nothing to undo, because the order's next reconciliation assigns its role again.
-        return nothing_to_do()
-
-    def withdraw(observed: Observed) -> LockoutProgress:
-        settling = claim.decide_before_removal(ctx.inputs.ref, ctx.children, observed)
-        return cutoffs.decide_roles(ctx.children, observed, settling)
-
-    async with await ctx.projection() as projection:
-        listed = {KORC_ROLE_ASSIGNMENT, KORC_ROLE, KORC_PROJECT, LEASE, proof_kind(ctx.plane)}
-        await projection.list(ctx.plane.namespace, listed)
-        await read_assignment_references(ctx, projection)
-        await read_existing_grant(ctx, projection)
-        return await projection.drive(withdraw)

@@ -4,22 +4,23 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
-from activities.api import gates
-from activities.api.child import Child
-from activities.api.children import ChildState, Phase
-from activities.api.decision import Decision, Observed
-from activities.api.ownership import with_remarks
-from activities.api.payloads import StepInput
-from activities.api.references import Spec
-from activities.api.removal import RemovalDecision
-from activities.api.verdict import Outcome, Verdict, not_ready
-from activities.keystone import adoption, messages, provisioning
-from activities.keystone import catalog as keystone_catalog
-from activities.keystone.catalog import CatalogManifests, decide_condition, decide_endpoints
-from activities.keystone.child import reasons_by_phase
+from activities.api.children.model import Child
+from activities.api.children.ownership import with_remarks
+from activities.api.children.removal import RemovalDecision
+from activities.api.children.state import ChildState, Phase
+from activities.api.orders import gates
+from activities.api.orders.references import Spec
+from activities.api.orders.verdict import Outcome, Verdict, not_ready
+from activities.api.specs.keystoneservice import Catalog, CatalogStatus, EndpointStatus
+from activities.api.steps.decision import Decision, Observed
+from activities.api.steps.payloads import StepInput
+from activities.keystone import messages
+from activities.keystone.catalog import services as keystone_catalog
+from activities.keystone.catalog.services import CatalogManifests, decide_condition, decide_endpoints
+from activities.keystone.children import adoption, provisioning
+from activities.keystone.children.lifecycle import reasons_by_phase
 from activities.kinds.keystoneservice import manifests, reasons
 from activities.kinds.keystoneservice.manifests import ServiceOrder
-from activities.kinds.keystoneservice.spec import Catalog, CatalogStatus, EndpointStatus
 
 # -- declared blocks ---------------------------------------------------------------------------------------------------
 # Reads which blocks a KeystoneService declares, and builds the conditions for those that it omits.

@@ -8,18 +8,18 @@ Content is compared byte by byte, so equal input must produce equal bytes.
 import hashlib
 from collections.abc import Collection, Mapping, Sequence
 
-from activities.api.decision import Observed, reference
-from activities.api.inherited import is_own_key
-from activities.api.kinds import EXTERNAL_SECRET, PUSH_SECRET, SECRET
-from activities.api.meta import Meta
-from activities.api.order import OrderRef
-from activities.api.secret import SOURCE_SECRET
+from activities.api.kubernetes.kinds import EXTERNAL_SECRET, PUSH_SECRET, SECRET
+from activities.api.kubernetes.meta import Meta
+from activities.api.kubernetes.secret import SOURCE_SECRET
+from activities.api.orders.identity import OrderRef
+from activities.api.orders.inherited import is_own_key
+from activities.api.specs.keystoneservice import Account
+from activities.api.steps.decision import Observed, reference
 from activities.delivery.backup import push_spec
 from activities.delivery.secret import delivered_name, delivered_reference
 from activities.keystone.logins import clouds, passwords
 from activities.keystone.logins.clouds import Cloud
 from activities.kinds.keystoneservice.manifests import Body, ServiceOrder, labels, metadata, prefix
-from activities.kinds.keystoneservice.spec import Account
 
 _PASSWORD_KEYS = ("password", clouds.DOCUMENT)
 _KEYS = ("password", *clouds.CREDENTIAL_KEYS, clouds.CACERT)

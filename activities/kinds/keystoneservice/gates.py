@@ -1,15 +1,15 @@
 """Checks that a namespace may register services, and that an account is not the admin of the ControlPlane."""
 
-from activities.api import gates
-from activities.api.controlplane import ControlPlane
-from activities.api.decision import Decision
-from activities.api.naming import keystone_name_key
-from activities.api.order import OrderRef
-from activities.api.plane_spec import describe_unknown_keys
-from activities.api.verdict import WAIT_SECONDS, not_ready
+from activities.api.children.naming import keystone_name_key
+from activities.api.orders import gates
+from activities.api.orders.identity import OrderRef
+from activities.api.orders.verdict import WAIT_SECONDS, not_ready
+from activities.api.planes.controlplane import ControlPlane
+from activities.api.planes.plane_spec import describe_unknown_keys
+from activities.api.specs.keystoneservice import Account
+from activities.api.steps.decision import Decision
 from activities.kinds.keystoneservice import reasons
 from activities.kinds.keystoneservice.manifests import ServiceOrder
-from activities.kinds.keystoneservice.spec import Account
 
 
 def check_registration_allowed(order: OrderRef, plane_key: str, plane: ControlPlane | None) -> gates.GateFailure | None:

@@ -12,21 +12,21 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from activities.api.child import Child
-from activities.api.decision import Body, Observed, Write
-from activities.api.kinds import KORC_DOMAIN, KORC_PROJECT, KORC_SERVICE, KORC_USER, Kind
-from activities.api.naming import claim_name, keystone_name_key
-from activities.api.order import OrderRef
-from activities.api.payloads import StepInput
+from activities.api.children.model import Child
+from activities.api.children.naming import claim_name, keystone_name_key
+from activities.api.kubernetes.kinds import KORC_DOMAIN, KORC_PROJECT, KORC_SERVICE, KORC_USER, Kind
+from activities.api.orders.identity import OrderRef
+from activities.api.specs.keystoneservice import Account, AccountStatus, Catalog, CatalogStatus, KeystoneServiceSpec
+from activities.api.steps.decision import Body, Observed, Write
+from activities.api.steps.payloads import StepInput
 from activities.delivery.overlap import CREDENTIAL, VALUE
-from activities.keystone.adoption import declares_temporary_name
-from activities.keystone.legacy import with_folded_claim
+from activities.keystone.children.adoption import declares_temporary_name
+from activities.keystone.children.legacy import with_folded_claim
+from activities.keystone.deletion.choice_of_login import LOGIN
 from activities.keystone.logins.passwords import STEM
-from activities.keystone.probing import acquire_claim
-from activities.keystone.revocation import LOGIN
+from activities.keystone.lookups.collisions import acquire_claim
 from activities.kinds.keystoneservice import manifests
 from activities.kinds.keystoneservice.manifests import ServiceOrder
-from activities.kinds.keystoneservice.spec import Account, AccountStatus, Catalog, CatalogStatus, KeystoneServiceSpec
 
 # Each tuple lists the name suffixes of children that are removed together. An entry that ends in `-` or `-v` matches
 # every suffix that starts with it.

@@ -5,13 +5,14 @@ from dataclasses import replace
 from functools import partial
 from typing import Any
 
-from activities.api import kinds
-from activities.api.conditions import is_reported_true
-from activities.api.declaration import ConditionType, Identity, OrderKind, Removal, Rotation
-from activities.api.gates import AwaitedDependency
-from activities.api.references import Spec
-from activities.api.requests import LiveCredential
-from activities.api.rotation import CredentialStatus
+from activities.api.kubernetes import kinds
+from activities.api.orders.conditions import is_reported_true
+from activities.api.orders.declaration import ConditionType, Identity, OrderKind, Removal, Rotation
+from activities.api.orders.gates import AwaitedDependency
+from activities.api.orders.references import Spec
+from activities.api.orders.requests import LiveCredential
+from activities.api.orders.rotation import CredentialStatus
+from activities.api.specs.keystoneservice import AccountStatus, KeystoneServiceSpec
 from activities.keystone.declared import (
     DISABLE_ENDPOINTS,
     DISABLE_PROJECT,
@@ -24,7 +25,6 @@ from activities.keystone.declared import (
 from activities.keystone.logins import passwords
 from activities.kinds.keystoneservice import gates, identity, manifests, password, reasons, sweep
 from activities.kinds.keystoneservice.blocks import declares_credentials, outcome_if_undeclared
-from activities.kinds.keystoneservice.spec import AccountStatus, KeystoneServiceSpec
 
 CATALOG_READY = ConditionType(
     reasons.CATALOG_READY,

@@ -5,10 +5,10 @@ fetch from OpenBao, and an upgrade must not cause a fetch for every order at onc
 ExternalSecret gets them with its next write, or once the order's labels or annotations are edited.
 """
 
-from activities.api.decision import Body, Observed
-from activities.api.inherited import InheritedMetadata
-from activities.api.kinds import SECRET
-from activities.keystone.revocation import LOGIN
+from activities.api.kubernetes.kinds import SECRET
+from activities.api.orders.inherited import InheritedMetadata
+from activities.api.steps.decision import Body, Observed
+from activities.keystone.deletion.choice_of_login import LOGIN
 from activities.kinds.keystoneservice import delivery
 from activities.kinds.keystoneservice.manifests import ServiceOrder
 

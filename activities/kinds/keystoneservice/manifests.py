@@ -10,19 +10,26 @@ from dataclasses import dataclass, field
 from functools import cached_property, lru_cache
 from typing import Any
 
-from activities.api.children import ChildManifests
-from activities.api.controlplane import ControlPlane
-from activities.api.inherited import InheritedMetadata
-from activities.api.kinds import EXTERNAL_SECRET, KORC_DOMAIN, KORC_PROJECT, KORC_ROLE, KORC_ROLE_ASSIGNMENT, KORC_USER
-from activities.api.naming import claim_name, keystone_name_key
-from activities.api.order import OrderRef
-from activities.api.ownership import OwnershipMarks, build_owner_references
-from activities.api.secret import SecretMetadata
+from activities.api.children.manifests import ChildManifests
+from activities.api.children.naming import claim_name, keystone_name_key
+from activities.api.children.ownership import OwnershipMarks, build_owner_references
+from activities.api.kubernetes.kinds import (
+    EXTERNAL_SECRET,
+    KORC_DOMAIN,
+    KORC_PROJECT,
+    KORC_ROLE,
+    KORC_ROLE_ASSIGNMENT,
+    KORC_USER,
+)
+from activities.api.kubernetes.secret import SecretMetadata
+from activities.api.orders.identity import OrderRef
+from activities.api.orders.inherited import InheritedMetadata
+from activities.api.planes.controlplane import ControlPlane
+from activities.api.specs.keystoneservice import Account, Catalog, KeystoneServiceSpec
 from activities.delivery.secret import delivered_name
-from activities.keystone.catalog import CatalogManifests, EndpointSuffixes
-from activities.keystone.child import import_manifest, managed_manifest
+from activities.keystone.catalog.services import CatalogManifests, EndpointSuffixes
+from activities.keystone.children.lifecycle import import_manifest, managed_manifest
 from activities.keystone.logins.passwords import GENERATION, STEM
-from activities.kinds.keystoneservice.spec import Account, Catalog, KeystoneServiceSpec
 
 Body = dict[str, Any]
 

@@ -5,28 +5,29 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Any
 
-from activities.api.child import Child
-from activities.api.children import Phase, read_revoked_generation, worst_unready_state
-from activities.api.decision import Body, Decision, Observed, Write, annotate, mention, reference_to
-from activities.api.declaration import NextRotation
-from activities.api.kinds import KORC_USER, SECRET
-from activities.api.meta import is_condition_true
-from activities.api.naming import keystone_name_key
-from activities.api.references import Spec
-from activities.api.rotation import CredentialStatus, Lifetime, Schedule, password_lifetime, whole_seconds
-from activities.api.times import jitter_fraction, parse_rfc3339, rfc3339
-from activities.api.verdict import not_ready
+from activities.api.children.manifests import read_revoked_generation
+from activities.api.children.model import Child
+from activities.api.children.naming import keystone_name_key
+from activities.api.children.state import Phase, worst_unready_state
+from activities.api.kubernetes.kinds import KORC_USER, SECRET
+from activities.api.kubernetes.meta import is_condition_true
+from activities.api.orders.declaration import NextRotation
+from activities.api.orders.references import Spec
+from activities.api.orders.rotation import CredentialStatus, Lifetime, Schedule, password_lifetime, whole_seconds
+from activities.api.orders.verdict import not_ready
+from activities.api.specs.keystoneservice import Account, AccountStatus
+from activities.api.steps.decision import Body, Decision, Observed, Write, annotate, mention, reference_to
+from activities.api.text.times import jitter_fraction, parse_rfc3339, rfc3339
 from activities.delivery.backup import preflight, ready_detail
-from activities.keystone import findings
+from activities.keystone.deletion.choice_of_login import LOGIN
 from activities.keystone.logins import passwords
 from activities.keystone.logins.condition import ConditionReasons
 from activities.keystone.logins.generations import CredentialTerms
 from activities.keystone.logins.passwords import HIDDEN, RotationCause, delay_until_writable, is_revoked, rotation_cause
-from activities.keystone.revocation import LOGIN
+from activities.keystone.lookups import findings
 from activities.kinds.keystoneservice import delivery, legacy, manifests, reasons
 from activities.kinds.keystoneservice.manifests import ServiceOrder
 from activities.kinds.keystoneservice.roles import decide_roles
-from activities.kinds.keystoneservice.spec import Account, AccountStatus
 
 # -- rotation ----------------------------------------------------------------------------------------------------------
 # Translates an account's spec and status for the shared rules of rotation.

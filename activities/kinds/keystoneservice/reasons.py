@@ -1,13 +1,13 @@
 """KeystoneService's conditions and reasons."""
 
-from activities.keystone import child
+from activities.keystone.children import lifecycle
 
 CATALOG_READY = "CatalogReady"
 ACCOUNT_READY = "AccountReady"
 
 # Reasons for both conditions
 NAMESPACE_NOT_ALLOWED = "NamespaceNotAllowed"
-PROBING = child.PROBING
+PROBING = lifecycle.PROBING
 
 # Reasons for CatalogReady
 CATALOG_NOT_DECLARED = "CatalogNotDeclared"

@@ -1,19 +1,19 @@
 """Decides on an account's roles: one import and one RoleAssignment for each."""
 
-from activities.api.child import Child
-from activities.api.children import ChildState, Phase
-from activities.api.decision import Body, ObjectKey, Observed, WriteOperation, write
-from activities.api.kinds import KORC_ROLE, KORC_ROLE_ASSIGNMENT
-from activities.api.naming import keystone_name_key
-from activities.api.ownership import OwnershipMarks
-from activities.keystone.child import decide_child
-from activities.keystone.ids import with_grant_recorded
-from activities.keystone.revocation import revocations
+from activities.api.children.model import Child
+from activities.api.children.naming import keystone_name_key
+from activities.api.children.ownership import OwnershipMarks
+from activities.api.children.state import ChildState, Phase
+from activities.api.kubernetes.kinds import KORC_ROLE, KORC_ROLE_ASSIGNMENT
+from activities.api.specs.keystoneservice import Account
+from activities.api.steps.decision import Body, ObjectKey, Observed, WriteOperation, write
+from activities.keystone.children.ids import with_grant_recorded
+from activities.keystone.children.lifecycle import decide_child
+from activities.keystone.deletion.revocation import revocations
 from activities.keystone.role_assignment import UNSERVED, decide_binding
 from activities.kinds.keystoneservice import manifests
 from activities.kinds.keystoneservice.identity import resource_of
 from activities.kinds.keystoneservice.manifests import ServiceOrder
-from activities.kinds.keystoneservice.spec import Account
 from activities.kinds.keystoneservice.sweep import is_supported_child
 
 

@@ -4,18 +4,19 @@ import re
 from collections.abc import Callable, Collection, Sequence
 from dataclasses import replace
 
-from activities.api import kinds
-from activities.api.child import Child
-from activities.api.decision import Observed
-from activities.api.kinds import EXTERNAL_SECRET, PUSH_SECRET
-from activities.api.order import OrderRef
-from activities.api.ownership import OwnershipMarks, names_to_keep, unknown_children
-from activities.api.removal import ChildDeclaration, ChildLocation
-from activities.api.verdict import REFRESH_SECONDS, Verdict, not_ready
+from activities.api.children.model import Child
+from activities.api.children.ownership import OwnershipMarks, names_to_keep, unknown_children
+from activities.api.children.removal import ChildDeclaration, ChildLocation
+from activities.api.kubernetes import kinds
+from activities.api.kubernetes.kinds import EXTERNAL_SECRET, PUSH_SECRET
+from activities.api.orders.identity import OrderRef
+from activities.api.orders.verdict import REFRESH_SECONDS, Verdict, not_ready
+from activities.api.specs.keystoneservice import Account, Catalog, KeystoneServiceSpec
+from activities.api.steps.decision import Observed
+from activities.delivery.external_secrets import EXTERNAL_SECRETS, PUSHES
 from activities.delivery.overlap import CREDENTIAL, VALUE
-from activities.delivery.removal import EXTERNAL_SECRETS, PUSHES
 from activities.keystone import korc
-from activities.keystone.catalog import kept_endpoints
+from activities.keystone.catalog.services import kept_endpoints
 from activities.keystone.declared import (
     ASSIGNMENTS,
     CREDENTIALS,
@@ -28,9 +29,9 @@ from activities.keystone.declared import (
     SERVICES,
     USERS,
 )
+from activities.keystone.deletion.choice_of_login import LOGIN
 from activities.keystone.logins.passwords import STEM
-from activities.keystone.lookup import PROBE
-from activities.keystone.revocation import LOGIN
+from activities.keystone.lookups.existence import PROBE
 from activities.kinds.keystoneservice import reasons
 from activities.kinds.keystoneservice.delivery import backup_name, consumer_name, source_name
 from activities.kinds.keystoneservice.manifests import (
@@ -41,12 +42,11 @@ from activities.kinds.keystoneservice.manifests import (
     role_slug,
     roles,
 )
-from activities.kinds.keystoneservice.spec import Account, Catalog, KeystoneServiceSpec
 
 # -- CobaltCore's children ---------------------------------------------------------------------------------------------
 # The children and fields of a KeystoneService that a newer CobaltCore has, and that this product does not serve.
 #
-# `activities.api.ownership` explains why such children stay.
+# `activities.api.children.ownership` explains why such children stay.
 
 _SUFFIXES = {
     kinds.KORC_SERVICE: "service",

@@ -1,9 +1,9 @@
 """The compensations of a KeystoneService."""
 
-from activities.api.removal import RemovalDecision
+from activities.api.children.removal import RemovalDecision
 from activities.engine.context import StepContext
 from activities.engine.steps import compensation
-from activities.keystone.steps.removal import delete_delivery, delete_in_keystone
+from activities.keystone.steps.deletion import delete_delivery, delete_in_keystone
 from activities.kinds.keystoneservice import kind, sweep
 
 

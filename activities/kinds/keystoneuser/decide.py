@@ -6,33 +6,29 @@ from datetime import datetime
 from functools import cached_property
 from typing import Any, NamedTuple
 
-from activities.api.child import Child
-from activities.api.children import (
-    ChildManifests,
-    ChildState,
-    Phase,
-    has_apply_write,
-    read_requested_generation,
-    worst_unready_state,
-)
-from activities.api.controlplane import BUILT_IN_SERVICES
-from activities.api.decision import Body, Decision, Observed, mention
-from activities.api.kinds import KEYSTONE_PROJECT, KEYSTONE_ROLE_ASSIGNMENT, KEYSTONE_USER, KORC_USER
-from activities.api.naming import keystone_name_key
-from activities.api.payloads import StepInput
-from activities.api.references import OWN_NAME, Reference
-from activities.api.rotation import Lifetime, password_lifetime
-from activities.api.times import earliest_future_time
-from activities.api.verdict import FROZEN_SECONDS, REFRESH_SECONDS, WAIT_SECONDS, Verdict, not_ready
+from activities.api.children.manifests import ChildManifests, read_requested_generation
+from activities.api.children.model import Child
+from activities.api.children.naming import keystone_name_key
+from activities.api.children.state import ChildState, Phase, has_apply_write, worst_unready_state
+from activities.api.kubernetes.kinds import KEYSTONE_PROJECT, KEYSTONE_ROLE_ASSIGNMENT, KEYSTONE_USER, KORC_USER
+from activities.api.orders.references import OWN_NAME, Reference
+from activities.api.orders.rotation import Lifetime, password_lifetime
+from activities.api.orders.verdict import FROZEN_SECONDS, REFRESH_SECONDS, WAIT_SECONDS, Verdict, not_ready
+from activities.api.planes.controlplane import BUILT_IN_SERVICES
+from activities.api.specs.keystoneproject import KeystoneProjectStatus
+from activities.api.specs.keystoneuser import KeystoneUserSpec, KeystoneUserStatus
+from activities.api.steps.decision import Body, Decision, Observed, mention
+from activities.api.steps.payloads import StepInput
+from activities.api.text.times import earliest_future_time
 from activities.delivery.backup import DELIVERY_READY, Delivery, decide_delivery, preflight
 from activities.delivery.secret import delivered_reference
-from activities.keystone import adoption, korc, membership, probing, provisioning, updates
-from activities.keystone.child import blocked_decision, reasons_by_phase
+from activities.keystone import korc, membership
+from activities.keystone.children import adoption, provisioning, updates
+from activities.keystone.children.lifecycle import blocked_decision, reasons_by_phase
 from activities.keystone.logins import passwords
 from activities.keystone.logins.passwords import RotationCause, RotationDelay, delay_until_writable, next_rotation
-from activities.kinds.keystoneproject.spec import KeystoneProjectStatus
+from activities.keystone.lookups import collisions
 from activities.kinds.keystoneuser import manifests, reasons
-from activities.kinds.keystoneuser.spec import KeystoneUserSpec, KeystoneUserStatus
 
 # -- schedule ----------------------------------------------------------------------------------------------------------
 # Decides which generation of its password a KeystoneUser is to have, by the rules of
@@ -374,15 +370,15 @@ def _may_log_in(user: Child | None, observed: Observed) -> bool:
     return not adoption.declares_disabled(user) and not passwords.has_expired(user, observed.now)
 
 
-def _managed_user(order: UserOrder, generation: int) -> probing.ManagedResource:
+def _managed_user(order: UserOrder, generation: int) -> collisions.ManagedResource:
     children = order.children
-    return probing.ManagedResource(
+    return collisions.ManagedResource(
         child=manifests.user(children, order.name, generation),
         probe=manifests.probe(children, order.name),
         claim=manifests.claim(children.plane, order.name),
-        immutable=probing.ImmutableName("userName", lambda _type, other: manifests.claim(children.plane, other)),
+        immutable=collisions.ImmutableName("userName", lambda _type, other: manifests.claim(children.plane, other)),
         marks=children.marks,
-        wording=probing.MessageParts(
+        wording=collisions.MessageParts(
             title=f"user {order.name!r}",
             scope=f"domain {children.plane.admin_domain!r}",
             remedy="An order never takes over an existing user. Delete this order and pick another userName.",

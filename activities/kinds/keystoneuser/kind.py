@@ -5,18 +5,18 @@ from dataclasses import replace
 from functools import partial
 from typing import Any
 
-from activities.api import kinds
-from activities.api.declaration import ConditionType, Identity, OrderKind, Removal, Rotation, read_next_rotation
-from activities.api.gates import AwaitedDependency
-from activities.api.references import Spec
-from activities.api.requests import LiveCredential
+from activities.api.kubernetes import kinds
+from activities.api.orders.declaration import ConditionType, Identity, OrderKind, Removal, Rotation, read_next_rotation
+from activities.api.orders.gates import AwaitedDependency
+from activities.api.orders.references import Spec
+from activities.api.orders.requests import LiveCredential
+from activities.api.specs.keystoneuser import KeystoneUserSpec, KeystoneUserStatus
 from activities.delivery import backup
-from activities.delivery.removal import BACKUPS
+from activities.delivery.external_secrets import BACKUPS
 from activities.delivery.secret import DELIVERED_SECRET
 from activities.keystone.declared import DISABLE_USER, FOR_LOGINS, PROOFS, SECRETS, USERS, keystone_inspection
 from activities.keystone.logins import passwords
 from activities.kinds.keystoneuser import decide, manifests, reasons
-from activities.kinds.keystoneuser.spec import KeystoneUserSpec, KeystoneUserStatus
 
 USER_READY = ConditionType(
     reasons.USER_READY, metric="KeystoneUserProvision", error=reasons.ERROR, collision=reasons.COLLISION

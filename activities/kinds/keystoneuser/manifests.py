@@ -3,18 +3,18 @@
 from functools import partial
 from typing import Any
 
-from activities.api.children import ChildManifests
-from activities.api.controlplane import ControlPlane
-from activities.api.kinds import KORC_USER
-from activities.api.naming import claim_name
-from activities.api.order import OrderRef
-from activities.api.payloads import ObservedOrder
+from activities.api.children.manifests import ChildManifests
+from activities.api.children.naming import claim_name
+from activities.api.kubernetes.kinds import KORC_USER
+from activities.api.orders.identity import OrderRef
+from activities.api.planes.controlplane import ControlPlane
+from activities.api.specs.keystoneuser import KeystoneUserSpec
+from activities.api.steps.payloads import ObservedOrder
 from activities.delivery.secret import marks_with_delivered_secret
-from activities.keystone.child import import_manifest, managed_manifest
+from activities.keystone.children.lifecycle import import_manifest, managed_manifest
 from activities.keystone.logins import passwords
 from activities.keystone.logins.clouds import DOCUMENT, layout
 from activities.kinds.keystoneuser import reasons
-from activities.kinds.keystoneuser.spec import KeystoneUserSpec
 
 LAYOUT = layout((DOCUMENT, "password"), "credentials", reasons.WAITING)
 

@@ -1,12 +1,12 @@
 """The compensations of a KeystoneUser."""
 
-from activities.api.removal import RemovalDecision
-from activities.delivery.removal import BACKUPS
+from activities.api.children.removal import RemovalDecision
+from activities.delivery.external_secrets import BACKUPS
 from activities.delivery.secret import DELIVERED_SECRET
 from activities.engine.context import StepContext
 from activities.engine.steps import compensation
 from activities.keystone.declared import PROOFS, SECRETS, USERS
-from activities.keystone.steps.removal import delete_delivery, delete_in_keystone
+from activities.keystone.steps.deletion import delete_delivery, delete_in_keystone
 from activities.kinds.keystoneuser import kind
 
 _DELIVERY = (BACKUPS, DELIVERED_SECRET)

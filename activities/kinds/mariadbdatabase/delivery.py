@@ -7,22 +7,22 @@ from enum import Enum
 from typing import Any
 from urllib.parse import quote, urlencode
 
-from activities.api.address import Address
-from activities.api.child import Child
-from activities.api.controlplane import ControlPlane
-from activities.api.decision import Decision, mention
-from activities.api.openbao import ONBOARDING
-from activities.api.requests import LiveCredential
-from activities.api.rotation import Lifetime
-from activities.api.secret import URL
-from activities.api.times import parse_rfc3339
-from activities.api.verdict import REFRESH_SECONDS, WAIT_SECONDS, Verdict, not_ready
-from activities.delivery.mariadb import Server, service
+from activities.api.children.model import Child
+from activities.api.kubernetes.address import Address
+from activities.api.kubernetes.secret import URL
+from activities.api.orders.requests import LiveCredential
+from activities.api.orders.rotation import Lifetime
+from activities.api.orders.verdict import REFRESH_SECONDS, WAIT_SECONDS, Verdict, not_ready
+from activities.api.planes.controlplane import ControlPlane
+from activities.api.planes.openbao import ONBOARDING
+from activities.api.specs.mariadbdatabase import MariaDBDatabaseSpec, MariaDBDatabaseStatus
+from activities.api.steps.decision import Decision, mention
+from activities.api.text.times import parse_rfc3339
 from activities.delivery.secret import DesiredSecret, decide_secret
 from activities.kinds.mariadbdatabase import manifests, reasons
 from activities.kinds.mariadbdatabase.manifests import DatabaseOrder
-from activities.kinds.mariadbdatabase.spec import MariaDBDatabaseSpec, MariaDBDatabaseStatus
 from activities.kinds.mariadbdatabase.sql import CHARACTER_SET, DEFAULT_TTL
+from activities.mariadb.servers import Server, service
 
 # -- unconfirmed servers -----------------------------------------------------------------------------------------------
 # Describes the servers of a replicated MariaDB that have not confirmed a revocation.

@@ -2,17 +2,18 @@
 
 from collections.abc import Iterator
 
-from activities.api import gates, kinds
-from activities.api.controlplane import DB_CREDENTIALS_READY, ControlPlane
-from activities.api.declaration import AccessCutoff, ConditionType, Identity, OrderKind, Removal
-from activities.api.gates import AwaitedDependency, Location, PlaneRequirements, Server
-from activities.api.kinds import MARIADB
-from activities.api.meta import find_condition
-from activities.api.openbao import ONBOARDING
-from activities.api.removal import ChildDeclaration
-from activities.api.verdict import REFRESH_SECONDS, WAIT_SECONDS, Verdict, not_ready
+from activities.api.children.removal import ChildDeclaration
+from activities.api.kubernetes import kinds
+from activities.api.kubernetes.kinds import MARIADB
+from activities.api.kubernetes.meta import find_condition
+from activities.api.orders import gates
+from activities.api.orders.declaration import AccessCutoff, ConditionType, Identity, OrderKind, Removal
+from activities.api.orders.gates import AwaitedDependency, Location, PlaneRequirements, Server
+from activities.api.orders.verdict import REFRESH_SECONDS, WAIT_SECONDS, Verdict, not_ready
+from activities.api.planes.controlplane import DB_CREDENTIALS_READY, ControlPlane
+from activities.api.planes.openbao import ONBOARDING
+from activities.api.specs.mariadbdatabase import MariaDBDatabaseSpec
 from activities.kinds.mariadbdatabase import delivery, manifests, reasons, removal
-from activities.kinds.mariadbdatabase.spec import MariaDBDatabaseSpec
 
 # -- gates -------------------------------------------------------------------------------------------------------------
 # The gate of a MariaDBDatabase: the plane must issue database credentials.

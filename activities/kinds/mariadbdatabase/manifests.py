@@ -8,19 +8,26 @@ import hashlib
 from collections.abc import Mapping
 from typing import Any
 
-from activities.api.child import Child
-from activities.api.controlplane import ControlPlane
-from activities.api.inherited import InheritedMetadata
-from activities.api.kinds import DATABASE, EXTERNAL_SECRET, MARIADB, SECRET, SERVICE_ACCOUNT, VAULT_DYNAMIC_SECRET
-from activities.api.meta import Model
-from activities.api.naming import child_prefix, claim_name, ownership_labels
-from activities.api.openbao import CLIENT, OpenBaoAddress, Role, creds_path
-from activities.api.order import OrderRef
-from activities.api.ownership import OwnershipMarks
-from activities.api.payloads import ObservedOrder
+from activities.api.children.model import Child
+from activities.api.children.naming import child_prefix, claim_name, ownership_labels
+from activities.api.children.ownership import OwnershipMarks
+from activities.api.kubernetes.kinds import (
+    DATABASE,
+    EXTERNAL_SECRET,
+    MARIADB,
+    SECRET,
+    SERVICE_ACCOUNT,
+    VAULT_DYNAMIC_SECRET,
+)
+from activities.api.kubernetes.meta import Model
+from activities.api.orders.identity import OrderRef
+from activities.api.orders.inherited import InheritedMetadata
+from activities.api.planes.controlplane import ControlPlane
+from activities.api.planes.openbao import CLIENT, OpenBaoAddress, Role, creds_path
+from activities.api.specs.mariadbdatabase import DELETE, MariaDBDatabaseSpec
+from activities.api.steps.payloads import ObservedOrder
 from activities.delivery.secret import delivered_secret, marks_with_delivered_secret
 from activities.kinds.mariadbdatabase import sql
-from activities.kinds.mariadbdatabase.spec import DELETE, MariaDBDatabaseSpec
 from activities.kinds.mariadbdatabase.sql import SchemaName
 
 SEGMENT = "database"

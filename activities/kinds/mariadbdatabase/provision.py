@@ -4,16 +4,16 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 
-from activities.api.child import Child
-from activities.api.children import ChildState, Phase, decide_against_manifest, ready_detail
-from activities.api.decision import Decision, Observed, Write, WriteOperation, annotate, mention, patch, write
-from activities.api.kinds import DATABASE, EXTERNAL_SECRET, LEASE, VAULT_DYNAMIC_SECRET
-from activities.api.meta import is_condition_true
-from activities.api.openbao import CLIENT, ONBOARDING, creds_path
-from activities.api.ownership import describe_foreign_child, includes
-from activities.api.times import earliest_future_time, parse_rfc3339, rfc3339
-from activities.api.verdict import REFRESH_SECONDS, WAIT_SECONDS, Verdict, not_ready
-from activities.delivery import database_engine
+from activities.api.children.model import Child
+from activities.api.children.ownership import describe_foreign_child, includes
+from activities.api.children.state import ChildState, Phase, decide_against_manifest, ready_detail
+from activities.api.kubernetes.kinds import DATABASE, EXTERNAL_SECRET, LEASE, VAULT_DYNAMIC_SECRET
+from activities.api.kubernetes.meta import is_condition_true
+from activities.api.orders.verdict import REFRESH_SECONDS, WAIT_SECONDS, Verdict, not_ready
+from activities.api.planes.openbao import CLIENT, ONBOARDING, creds_path
+from activities.api.specs.mariadbdatabase import REFRESH, can_be_granted
+from activities.api.steps.decision import Decision, Observed, Write, WriteOperation, annotate, mention, patch, write
+from activities.api.text.times import earliest_future_time, parse_rfc3339, rfc3339
 from activities.kinds.mariadbdatabase import manifests, reasons, sql
 from activities.kinds.mariadbdatabase.delivery import LOGIN_KEYS, OPEN_CONNECTIONS
 from activities.kinds.mariadbdatabase.manifests import (
@@ -26,8 +26,8 @@ from activities.kinds.mariadbdatabase.manifests import (
     Body,
     DatabaseOrder,
 )
-from activities.kinds.mariadbdatabase.spec import REFRESH, can_be_granted
 from activities.kinds.mariadbdatabase.sql import SchemaKey, SchemaName, is_system_schema
+from activities.mariadb import database_engine
 
 # -- the credential ----------------------------------------------------------------------------------------------------
 # Decides on the Database and on the credential of a MariaDBDatabase whose role exists in OpenBao.

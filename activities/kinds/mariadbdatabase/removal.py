@@ -5,27 +5,27 @@ from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from enum import Enum
 
-from activities.api.child import Child
-from activities.api.controlplane import ControlPlane
-from activities.api.decision import Observed, Write, patch, reference_to
-from activities.api.kinds import DATABASE, EXTERNAL_SECRET, VAULT_DYNAMIC_SECRET
-from activities.api.meta import find_condition
-from activities.api.openbao import CLIENT, creds_path
-from activities.api.order import OrderRef
-from activities.api.ownership import OwnershipMarks
-from activities.api.payloads import ObservedOrder
-from activities.api.removal import (
+from activities.api.children.model import Child
+from activities.api.children.ownership import OwnershipMarks
+from activities.api.children.removal import (
     ChildDeclaration,
     ChildLocation,
     RemovalDecision,
     RetryingControllerPolicy,
     decide_removal,
 )
-from activities.api.times import rfc3339
-from activities.delivery.removal import EXTERNAL_SECRETS
+from activities.api.kubernetes.kinds import DATABASE, EXTERNAL_SECRET, VAULT_DYNAMIC_SECRET
+from activities.api.kubernetes.meta import find_condition
+from activities.api.orders.identity import OrderRef
+from activities.api.planes.controlplane import ControlPlane
+from activities.api.planes.openbao import CLIENT, creds_path
+from activities.api.specs.mariadbdatabase import RETAIN, MariaDBDatabaseSpec
+from activities.api.steps.decision import Observed, Write, patch, reference_to
+from activities.api.steps.payloads import ObservedOrder
+from activities.api.text.times import rfc3339
+from activities.delivery.external_secrets import EXTERNAL_SECRETS
 from activities.delivery.secret import DELIVERED_SECRET
 from activities.kinds.mariadbdatabase import manifests, sql
-from activities.kinds.mariadbdatabase.spec import RETAIN, MariaDBDatabaseSpec
 from activities.kinds.mariadbdatabase.sql import SchemaKey
 
 # -- children ----------------------------------------------------------------------------------------------------------

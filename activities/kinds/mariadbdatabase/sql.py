@@ -5,9 +5,9 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any, ClassVar, Self
 
-from activities.api.openbao import ReadOnlyScript, Role
-from activities.api.times import parse_duration_seconds
-from activities.delivery.database_engine import compound_statement, fail_if_any, primary_connection_name, statement_role
+from activities.api.planes.openbao import ReadOnlyScript, Role
+from activities.api.text.times import parse_duration_seconds
+from activities.mariadb.database_engine import compound_statement, fail_if_any, primary_connection_name, statement_role
 
 # -- identifiers -------------------------------------------------------------------------------------------------------
 # The only two values that go into SQL as text. The worker's SQL runs as root, so neither type can hold a quote.

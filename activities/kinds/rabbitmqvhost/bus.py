@@ -8,13 +8,13 @@ from enum import Enum
 from ipaddress import ip_address
 from typing import Any
 
-from activities.api.address import Address
-from activities.api.child import Child
-from activities.api.controlplane import ControlPlane
-from activities.api.gates import GateFailure, Location, PlaneRequirements
-from activities.api.kinds import RABBITMQ_CLUSTER
-from activities.api.meta import find_condition, is_condition_true
-from activities.api.verdict import REFRESH_SECONDS
+from activities.api.children.model import Child
+from activities.api.kubernetes.address import Address
+from activities.api.kubernetes.kinds import RABBITMQ_CLUSTER
+from activities.api.kubernetes.meta import find_condition, is_condition_true
+from activities.api.orders.gates import GateFailure, Location, PlaneRequirements
+from activities.api.orders.verdict import REFRESH_SECONDS
+from activities.api.planes.controlplane import ControlPlane
 from activities.kinds.rabbitmqvhost import reasons
 
 # -- the RabbitmqCluster -----------------------------------------------------------------------------------------------

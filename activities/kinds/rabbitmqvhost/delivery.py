@@ -2,10 +2,10 @@
 
 from urllib.parse import quote
 
-from activities.api.address import Address
-from activities.api.controlplane import ControlPlane
-from activities.api.order import OrderRef
-from activities.api.verdict import REFRESH_SECONDS, Verdict, not_ready
+from activities.api.kubernetes.address import Address
+from activities.api.orders.identity import OrderRef
+from activities.api.orders.verdict import REFRESH_SECONDS, Verdict, not_ready
+from activities.api.planes.controlplane import ControlPlane
 from activities.delivery import backup
 from activities.kinds.rabbitmqvhost import reasons
 from activities.kinds.rabbitmqvhost.bus import TLS_PORT, BrokerCluster

@@ -4,8 +4,10 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any
 
-from activities.api.children import parse_generation
-from activities.api.declaration import (
+from activities.api.children.manifests import parse_generation
+from activities.api.children.removal import Keeps
+from activities.api.kubernetes.kinds import BROKER_USER, BROKER_VHOST, RABBITMQ_VHOST, SECRET
+from activities.api.orders.declaration import (
     AccessCutoff,
     ConditionType,
     Identity,
@@ -16,19 +18,17 @@ from activities.api.declaration import (
     Rotation,
     own_claim,
 )
-from activities.api.kinds import BROKER_USER, BROKER_VHOST, RABBITMQ_VHOST, SECRET
-from activities.api.order import OrderRef
-from activities.api.payloads import ObservedOrder
-from activities.api.references import Spec
-from activities.api.removal import Keeps
-from activities.api.requests import LiveCredential
-from activities.api.verdict import Verdict
+from activities.api.orders.identity import OrderRef
+from activities.api.orders.references import Spec
+from activities.api.orders.requests import LiveCredential
+from activities.api.orders.verdict import Verdict
+from activities.api.specs.rabbitmqvhost import CONNECTED_USERS, RabbitMQVhostSpec, users_from_status
+from activities.api.steps.payloads import ObservedOrder
 from activities.delivery import backup
-from activities.delivery.removal import BACKUPS
+from activities.delivery.external_secrets import BACKUPS
 from activities.delivery.secret import DELIVERED_SECRET
 from activities.kinds.rabbitmqvhost import bus, reasons, topology
 from activities.kinds.rabbitmqvhost.delivery import LAYOUT
-from activities.kinds.rabbitmqvhost.spec import CONNECTED_USERS, RabbitMQVhostSpec, users_from_status
 from activities.kinds.rabbitmqvhost.topology import PERMISSIONS, SECRETS, USERS, VHOSTS
 
 
@@ -71,7 +71,7 @@ CUT_OFF_USERS = AccessCutoff(
     "delete its RabbitMQ users",
     BROKER_VHOST,
     trace_kinds=(BROKER_USER, SECRET),
-    applies=lambda lockout: not lockout.undo,
+    applies=lambda revoke_request: not revoke_request.undo,
     by_name=True,
 )
 """An undo leaves it out. The Vhost records the revocation, so the order itself finishes removing the old users."""

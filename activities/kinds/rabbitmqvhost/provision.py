@@ -8,15 +8,15 @@ from dataclasses import replace
 from datetime import timedelta
 from shlex import quote
 
-from activities.api.children import ChildState, Phase, foreign_or_deleting
-from activities.api.decision import Decision, Observed, Write, WriteOperation, write
-from activities.api.removal import RemovalDecision
-from activities.api.rotation import CredentialStatus
-from activities.api.times import earliest_future_time, rfc3339
-from activities.api.verdict import REFRESH_SECONDS, WAIT_SECONDS, Verdict, not_ready
+from activities.api.children.removal import RemovalDecision
+from activities.api.children.state import ChildState, Phase, foreign_or_deleting
+from activities.api.orders.rotation import CredentialStatus
+from activities.api.orders.verdict import REFRESH_SECONDS, WAIT_SECONDS, Verdict, not_ready
+from activities.api.specs.rabbitmqvhost import CONNECTED_USERS, users_to_status_fields
+from activities.api.steps.decision import Decision, Observed, Write, WriteOperation, write
+from activities.api.text.times import earliest_future_time, rfc3339
 from activities.kinds.rabbitmqvhost import reasons, removal
 from activities.kinds.rabbitmqvhost import users as rabbitmqvhost_users
-from activities.kinds.rabbitmqvhost.spec import CONNECTED_USERS, users_to_status_fields
 from activities.kinds.rabbitmqvhost.topology import KINDS, TAG, decide_child
 from activities.kinds.rabbitmqvhost.users import Obstacle, UserGenerations, UserTerms
 

@@ -10,12 +10,12 @@ A retained vhost gets the owner tag first, so that only an order of the same clu
 
 from collections.abc import Collection
 
-from activities.api.child import Child
-from activities.api.children import ChildState
-from activities.api.decision import Observed, Write, WriteOperation, mention, patch, reference_to, write
-from activities.api.kinds import BROKER_PERMISSION, BROKER_USER, BROKER_VHOST, RABBITMQ_VHOST, SECRET
-from activities.api.naming import order_from_labels
-from activities.api.removal import RemovalDecision, decide_removal
+from activities.api.children.model import Child
+from activities.api.children.naming import order_from_labels
+from activities.api.children.removal import RemovalDecision, decide_removal
+from activities.api.children.state import ChildState
+from activities.api.kubernetes.kinds import BROKER_PERMISSION, BROKER_USER, BROKER_VHOST, RABBITMQ_VHOST, SECRET
+from activities.api.steps.decision import Observed, Write, WriteOperation, mention, patch, reference_to, write
 from activities.kinds.rabbitmqvhost.bus import BrokerCluster, BrokerReport
 from activities.kinds.rabbitmqvhost.topology import (
     PASSWORD,

@@ -1,4 +1,6 @@
-"""The compensations of a RabbitMQVhost, and its cutoff."""
+"""Another order can have the same vhost name, and on a target cluster the tenant writes the status. So `status.vhost`
+never suffices to change a vhost. It counts only together with a child, or with the owner tag and a claim.
+"""
 
 import logging
 from collections.abc import Callable
@@ -8,33 +10,27 @@ from datetime import UTC, datetime, timedelta
 from functools import partial
 from typing import Any
 
-from activities.api.children import revoke_all_generations
-from activities.api.concurrency import run_concurrently
-from activities.api.decision import Observed
-from activities.api.kinds import BROKER_USER, BROKER_VHOST, LEASE
-from activities.api.lockout import Lockout
-from activities.api.naming import CLAIMS, PREFIX
-from activities.api.removal import LockoutProgress, RemovalDecision, decide_removal, progress_from_removal
-from activities.api.verdict import not_ready
+from activities.api.children.naming import CLAIMS, PREFIX
+from activities.api.children.removal import RemovalDecision, decide_removal
+from activities.api.kubernetes.kinds import LEASE
+from activities.api.orders.verdict import not_ready
+from activities.api.steps.concurrency import run_concurrently
+from activities.api.steps.decision import Observed
 from activities.clients.errors import StepError
-from activities.delivery.removal import BACKUPS
+from activities.delivery.external_secrets import BACKUPS
 from activities.delivery.secret import DELIVERED_SECRET
 from activities.engine.context import StepContext
 from activities.engine.projection import Projection
-from activities.engine.steps import compensation, implements
+from activities.engine.steps import compensation
 from activities.engine.teardown import delete_children
 from activities.kinds.rabbitmqvhost import kind, reasons, removal
 from activities.kinds.rabbitmqvhost.bus import BrokerReport
 from activities.kinds.rabbitmqvhost.steps import broker, children, retention
 from activities.kinds.rabbitmqvhost.steps.broker import BrokerLookupError
-from activities.kinds.rabbitmqvhost.topology import KINDS, PERMISSIONS, SECRETS, TAG, USER, USERS, Topology
+from activities.kinds.rabbitmqvhost.topology import KINDS, PERMISSIONS, SECRETS, TAG, USERS, Topology
 
 _log = logging.getLogger(__name__)
 
-
-# -- removal -----------------------------------------------------------------------------------------------------------
-# Another order can have the same vhost name, and on a target cluster the tenant writes the status. So `status.vhost`
-# never suffices to change a vhost. It counts only together with a child, or with the owner tag and a claim.
 
 _Decide = Callable[[Topology, BrokerReport | None, Observed], RemovalDecision]
 """The answers are None if the plane or the RabbitmqCluster is gone."""
@@ -243,25 +239,3 @@ def _child_names(observed: Observed) -> list[str]:
 def _blocked_by_broker(cause: str) -> RemovalDecision:
     message = f"{cause} Deletion is blocked, because the users and the vhost would otherwise remain in the broker."
     return RemovalDecision(blockers=(not_ready(reasons.VHOST_READY, reasons.WAITING_FOR_BROKER, message),))
-
-
-# -- lockouts ----------------------------------------------------------------------------------------------------------
-# Removes the users of a RabbitMQVhost for a lockout. The vhost and its messages stay.
-
-
-@implements(kind.CUT_OFF_USERS)
-async def cut_off_users(ctx: StepContext, _lockout: Lockout) -> LockoutProgress:
-    """Records on the Vhost that all generations are revoked, and removes their users from the broker."""
-
-    def record_request(observed: Observed) -> LockoutProgress:
-        vhost = ctx.children.find_owned(BROKER_VHOST, "vhost", observed)
-        return LockoutProgress(
-            writes=revoke_all_generations(vhost, ctx.children.generations(BROKER_USER, USER, observed))
-        )
-
-    async with await children.projection_of(ctx) as projection:
-        topology = await children.read(ctx, projection)
-        await projection.drive(record_request)
-    return progress_from_removal(
-        f"users of vhost {topology.vhost_name}", await delete_broker_users(ctx, is_teardown=False)
-    )

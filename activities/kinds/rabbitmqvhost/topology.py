@@ -12,14 +12,15 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass, replace
 from typing import Any, NamedTuple
 
-from activities.api.child import Child
-from activities.api.children import ChildManifests, ChildState, Phase, decide_against_manifest, parse_generation
-from activities.api.decision import Body, Observed, WriteOperation, mention, reference_to, write
-from activities.api.kinds import BROKER_PERMISSION, BROKER_USER, BROKER_VHOST, SECRET, Kind
-from activities.api.meta import find_condition
-from activities.api.order import OrderRef
-from activities.api.ownership import OwnershipMarks
-from activities.api.removal import ChildDeclaration, RetryingControllerPolicy
+from activities.api.children.manifests import ChildManifests, parse_generation
+from activities.api.children.model import Child
+from activities.api.children.ownership import OwnershipMarks
+from activities.api.children.removal import ChildDeclaration, RetryingControllerPolicy
+from activities.api.children.state import ChildState, Phase, decide_against_manifest
+from activities.api.kubernetes.kinds import BROKER_PERMISSION, BROKER_USER, BROKER_VHOST, SECRET, Kind
+from activities.api.kubernetes.meta import find_condition
+from activities.api.orders.identity import OrderRef
+from activities.api.steps.decision import Body, Observed, WriteOperation, mention, reference_to, write
 from activities.delivery.secret import marks_with_delivered_secret
 
 _OPERATOR = RetryingControllerPolicy("the topology operator", outlasts_plane=True)

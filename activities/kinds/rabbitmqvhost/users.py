@@ -5,12 +5,13 @@ from datetime import datetime, timedelta
 from functools import cached_property
 from typing import Any, Self
 
-from activities.api.child import Child
-from activities.api.children import ChildState, Phase, read_requested_generation, read_revoked_generation
-from activities.api.decision import Body, Observed, Write, annotate, patch, reference_to
-from activities.api.kinds import BROKER_PERMISSION, BROKER_USER, BROKER_VHOST
-from activities.api.times import parse_rfc3339, rfc3339
-from activities.api.verdict import REFRESH_SECONDS, WAIT_SECONDS, Verdict, not_ready
+from activities.api.children.manifests import read_requested_generation, read_revoked_generation
+from activities.api.children.model import Child
+from activities.api.children.state import ChildState, Phase
+from activities.api.kubernetes.kinds import BROKER_PERMISSION, BROKER_USER, BROKER_VHOST
+from activities.api.orders.verdict import REFRESH_SECONDS, WAIT_SECONDS, Verdict, not_ready
+from activities.api.steps.decision import Body, Observed, Write, annotate, patch, reference_to
+from activities.api.text.times import parse_rfc3339, rfc3339
 from activities.delivery.overlap import RESTORED, OverlappingRotation, RotationTerms
 from activities.kinds.rabbitmqvhost import reasons
 from activities.kinds.rabbitmqvhost.bus import BrokerCluster, BrokerReport, LoginState

@@ -9,9 +9,9 @@ from typing import Any
 import yaml
 from rich.console import Group
 
-from activities.api.naming import child_prefix, order_from_labels
-from activities.api.order import OrderRef
-from activities.api.requests import DELETION_PROTECTION
+from activities.api.children.naming import child_prefix, order_from_labels
+from activities.api.orders.identity import OrderRef
+from activities.api.orders.requests import DELETION_PROTECTION
 from deploy.local import kube
 from deploy.local.api import ApiError
 from deploy.local.part import PartError, Stack

@@ -7,8 +7,8 @@ from contextlib import suppress
 
 from rich.console import Console
 
-from activities.api.controlplane import PAUSED
-from activities.api.lockout import Lockout
+from activities.api.planes.controlplane import PAUSED
+from activities.api.revoke.request import RevokeRequest
 from deploy.local import kube, stack
 from deploy.local.api import ApiError
 from deploy.local.commands import run
@@ -70,9 +70,9 @@ async def _undo_revocations(console: Console, here: Stack, samples: Sequence[Sam
     tenants = {(sample.ref.cluster, sample.namespace) for sample in samples}
     leases = await kube.items(here, "management", "leases.coordination.k8s.io", selector="c5c3.io/lockout")
     commands = {
-        lockout.undo_command
-        for lockout in map(Lockout.from_lease, leases)
-        if lockout and not lockout.undo and (lockout.cluster, lockout.namespace) in tenants
+        request.undo_command
+        for request in map(RevokeRequest.from_lease, leases)
+        if request and not request.undo and (request.cluster, request.namespace) in tenants
     }
     for command in sorted(commands):
         console.print(f"Running `{command}`.")

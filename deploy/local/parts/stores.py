@@ -7,8 +7,8 @@ import asyncio
 import base64
 from typing import Any
 
-from activities.api.openbao import tenant_store
-from activities.delivery.database_engine import DatabaseTenant, ServerAddress
+from activities.api.planes.openbao import tenant_store
+from activities.mariadb.database_engine import DatabaseTenant, ServerAddress
 from deploy.local import kube, topology
 from deploy.local.part import Part, PartError, Stack
 from deploy.local.parts import mariadb, openbao, planes

@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from activities.api.controlplane import NOT_REPORTED
+from activities.api.planes.controlplane import NOT_REPORTED
 from tests.api.admission.api import Answer, Api, Object, plural_path
 from tests.support.admission.corpus import Case, all_cases, look
 

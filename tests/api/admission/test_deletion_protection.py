@@ -5,7 +5,7 @@ import uuid
 
 import pytest
 
-from activities.api.requests import DELETION_PROTECTION, is_protected
+from activities.api.orders.requests import DELETION_PROTECTION, is_protected
 from tests.api.admission.api import plural_path
 
 MERGE = "application/merge-patch+json"

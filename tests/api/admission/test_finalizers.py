@@ -5,8 +5,8 @@ import uuid
 
 import pytest
 
-from activities.api.controlplane import PAUSED
-from activities.api.naming import FIELD_MANAGER
+from activities.api.children.naming import FIELD_MANAGER
+from activities.api.planes.controlplane import PAUSED
 from tests.api.admission.api import plural_path
 from tests.support.admission.definitions import policies
 from tests.support.registry import REGISTRY

@@ -2,8 +2,8 @@
 
 import pytest
 
-from activities.api.declaration import OrderKind
-from activities.api.naming import LABEL_LIMIT
+from activities.api.children.naming import LABEL_LIMIT
+from activities.api.orders.declaration import OrderKind
 from activities.api.validation.order import validate_order
 from tests.api.admission.api import Api, plural_path
 from tests.api.admission.test_corpus import DRY

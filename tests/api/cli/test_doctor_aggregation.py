@@ -1,6 +1,6 @@
 """The doctor's warning of a ClusterRole that lets tenants write K-ORC's objects, on a real API server."""
 
-from activities.api.kinds import KORC_GROUP
+from activities.api.kubernetes.kinds import KORC_GROUP
 from tests.support.world import World
 from worker.cli.doctor import permissions
 from worker.cli.doctor.check import CheckState

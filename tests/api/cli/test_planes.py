@@ -4,8 +4,8 @@ from base64 import b64encode
 
 import pytest
 
-from activities.api.controlplane import MOST_NAMESPACES
-from activities.api.kinds import CONTROL_PLANE, SECRET
+from activities.api.kubernetes.kinds import CONTROL_PLANE, SECRET
+from activities.api.planes.controlplane import MOST_NAMESPACES
 from activities.clients.kube.cluster import Cluster, Object
 from tests.support.cli_runner import cli
 from tests.support.command_line import Output

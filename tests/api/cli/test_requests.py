@@ -8,10 +8,10 @@ from temporalio.client import Client
 from temporalio.contrib.pydantic import pydantic_data_converter
 from temporalio.worker import UnsandboxedWorkflowRunner, Worker
 
-from activities.api.kinds import KEYSTONE_APPLICATION_CREDENTIAL as CREDENTIAL
-from activities.api.order import OrderRef
-from activities.api.payloads import AdmissionResult, LifecycleState, ObservedOrder
-from activities.api.requests import RESYNC_REQUESTED, ROTATE_NOW
+from activities.api.kubernetes.kinds import KEYSTONE_APPLICATION_CREDENTIAL as CREDENTIAL
+from activities.api.orders.identity import OrderRef
+from activities.api.orders.requests import RESYNC_REQUESTED, ROTATE_NOW
+from activities.api.steps.payloads import AdmissionResult, LifecycleState, ObservedOrder
 from activities.clients.kube.cluster import Object
 from deploy.local import kube
 from deploy.local.parts import temporal

@@ -2,8 +2,8 @@
 
 from datetime import UTC, datetime, timedelta
 
-from activities.api.kinds import KEYSTONE_USER, POD
-from activities.api.times import rfc3339
+from activities.api.kubernetes.kinds import KEYSTONE_USER, POD
+from activities.api.text.times import rfc3339
 from tests.support.cli_runner import cli
 from tests.support.world import World
 

@@ -16,8 +16,8 @@ from temporalio.client import Client
 from temporalio.contrib.pydantic import pydantic_data_converter
 from temporalio.worker import UnsandboxedWorkflowRunner, Worker
 
-from activities.api.kinds import KEYSTONE_PROJECT, SECRET, Kind
-from activities.api.order import OrderRef
+from activities.api.kubernetes.kinds import KEYSTONE_PROJECT, SECRET, Kind
+from activities.api.orders.identity import OrderRef
 from activities.clients.kube.cluster import Object
 from activities.clients.kube.clusters import REGISTRATION_LABEL
 from deploy.local import kube, pki

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from activities.api.naming import CLAIMS
+from activities.api.children.naming import CLAIMS
 from deploy.local import kube
 from deploy.local.api import ApiError
 from deploy.local.part import Stack

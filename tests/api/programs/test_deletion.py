@@ -1,7 +1,7 @@
 """An order can be deleted even if its plane is not ready or just deleted, or its namespace is terminating."""
 
-from activities.api import poll_intervals
-from activities.api.kinds import CONTROL_PLANE, KORC_PROJECT
+from activities.api.kubernetes.kinds import CONTROL_PLANE, KORC_PROJECT
+from activities.api.steps import poll_intervals
 from activities.clients.kube.cluster import Object
 from activities.kinds.keystoneproject import reasons
 from activities.kinds.keystoneproject.kind import KIND

@@ -1,8 +1,8 @@
 """A late event of a released order restores no finalizer or child, and leaves no run open."""
 
-from activities.api.kinds import KEYSTONE_PROJECT
-from activities.api.order import CHANGED
-from activities.api.payloads import LifecycleState
+from activities.api.kubernetes.kinds import KEYSTONE_PROJECT
+from activities.api.orders.identity import CHANGED
+from activities.api.steps.payloads import LifecycleState
 from activities.kinds.keystoneproject import reasons
 from tests.support.audit import Audit, writes
 from tests.support.programs import Product

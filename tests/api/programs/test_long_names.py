@@ -2,8 +2,8 @@
 
 import pytest
 
-from activities.api.kinds import KEYSTONE_PROJECT
-from activities.api.order import OrderRef
+from activities.api.kubernetes.kinds import KEYSTONE_PROJECT
+from activities.api.orders.identity import OrderRef
 from activities.kinds.keystoneproject import reasons
 from tests.support.audit import Audit, writes
 from tests.support.no_admission_rules import an_order, without_rules

@@ -3,8 +3,8 @@
 import pytest
 from temporalio.exceptions import ApplicationError
 
-from activities.api.order import OrderRef
-from activities.api.payloads import StepInput
+from activities.api.orders.identity import OrderRef
+from activities.api.steps.payloads import StepInput
 from activities.clients.kube.cluster import Cluster
 from activities.engine import projection
 from activities.kinds.keystoneproject import reasons

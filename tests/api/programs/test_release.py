@@ -3,7 +3,7 @@
 import pytest
 from temporalio.exceptions import ApplicationError
 
-from activities.api.kinds import KEYSTONE_PROJECT
+from activities.api.kubernetes.kinds import KEYSTONE_PROJECT
 from activities.clients.kube.clusters import Clusters
 from activities.engine.activities import OrderActivities
 from activities.kinds.keystoneproject import reasons

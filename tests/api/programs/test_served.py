@@ -2,7 +2,7 @@
 
 import pytest
 
-from activities.api.kinds import CONTROL_PLANE, KEYSTONE_PROJECT, KEYSTONE_ROLE_ASSIGNMENT, KORC_PROJECT
+from activities.api.kubernetes.kinds import CONTROL_PLANE, KEYSTONE_PROJECT, KEYSTONE_ROLE_ASSIGNMENT, KORC_PROJECT
 from activities.keystone import membership
 from activities.kinds.keystoneproject import reasons
 from tests.support.audit import WRITES, Audit, naming

@@ -5,9 +5,9 @@ from pathlib import Path
 import pytest
 from temporalio.exceptions import ApplicationError
 
-from activities.api.controlplane import ControlPlane
-from activities.api.order import OrderRef
-from activities.api.payloads import ObservedOrder, StepInput
+from activities.api.orders.identity import OrderRef
+from activities.api.planes.controlplane import ControlPlane
+from activities.api.steps.payloads import ObservedOrder, StepInput
 from activities.clients.kube.clusters import Clusters, connect_management
 from deploy.local import kube, pki
 from deploy.local.part import Stack

@@ -10,9 +10,9 @@ from collections.abc import AsyncIterator
 import pytest
 import pytest_asyncio
 
-from activities.api.kinds import KEYSTONE_PROJECT, SECRET
-from activities.api.order import OrderRef
-from activities.api.payloads import LifecycleState
+from activities.api.kubernetes.kinds import KEYSTONE_PROJECT, SECRET
+from activities.api.orders.identity import OrderRef
+from activities.api.steps.payloads import LifecycleState
 from activities.clients.errors import ClusterError
 from activities.clients.kube.clusters import REGISTRATION_LABEL
 from activities.kinds.keystoneproject import reasons

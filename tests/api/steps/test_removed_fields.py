@@ -4,7 +4,7 @@ from base64 import b64decode
 
 import pytest
 
-from activities.api.kinds import EXTERNAL_SECRET, SECRET, SECRET_STORE, VAULT_DYNAMIC_SECRET
+from activities.api.kubernetes.kinds import EXTERNAL_SECRET, SECRET, SECRET_STORE, VAULT_DYNAMIC_SECRET
 from activities.kinds.mariadbdatabase import manifests, reasons
 from tests.support.databases import Ordering
 from tests.support.services import ACCOUNT, CATALOG

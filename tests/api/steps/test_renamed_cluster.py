@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from activities.api.kinds import SECRET
-from activities.api.payloads import LifecycleState
+from activities.api.kubernetes.kinds import SECRET
+from activities.api.steps.payloads import LifecycleState
 from activities.clients.kube.clusters import REGISTRATION_LABEL
 from activities.engine.cluster_names import ClusterNames
 from activities.kinds.keystoneproject import reasons

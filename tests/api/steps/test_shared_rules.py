@@ -3,8 +3,8 @@
 import pytest
 from temporalio.exceptions import ApplicationError
 
-from activities.api.kinds import CONTROL_PLANE, EVENT, KEYSTONE_USER, SECRET
-from activities.api.payloads import FINISHED
+from activities.api.kubernetes.kinds import CONTROL_PLANE, EVENT, KEYSTONE_USER, SECRET
+from activities.api.steps.payloads import FINISHED
 from activities.clients.kube.cluster import Object
 from activities.clients.kube.clusters import REGISTRATION_LABEL
 from deploy.local import kube

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 from temporalio.exceptions import ApplicationError
 
-from activities.api.kinds import (
+from activities.api.kubernetes.kinds import (
     BROKER_PERMISSION,
     BROKER_USER,
     BROKER_VHOST,
@@ -20,7 +20,7 @@ from activities.api.kinds import (
     SECRET,
     Kind,
 )
-from activities.api.order import OrderRef
+from activities.api.orders.identity import OrderRef
 from activities.clients.kube.clusters import REGISTRATION_LABEL
 from deploy.local import kube
 from tests.support import reference_orders as given

@@ -13,7 +13,7 @@ from google.protobuf.json_format import MessageToJson
 from temporalio.client import Client
 from temporalio.testing import WorkflowEnvironment
 
-from activities.api.order import CHANGED, OrderRef
+from activities.api.orders.identity import CHANGED, OrderRef
 from activities.kinds.keystoneproject import reasons
 from deploy.local.part import Stack
 from tests.support.command_line import run

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from activities.api.kinds import (
+from activities.api.kubernetes.kinds import (
     CONTROL_PLANE,
     KEYSTONE_APPLICATION_CREDENTIAL,
     KEYSTONE_PROJECT,

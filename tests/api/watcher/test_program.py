@@ -9,7 +9,7 @@ import pytest
 import yaml
 from temporalio.testing import WorkflowEnvironment
 
-from activities.api.kinds import LEASE
+from activities.api.kubernetes.kinds import LEASE
 from deploy.local import kube
 from deploy.local.part import Stack
 from tests.support.watcher.place import Place, patiently, place_on

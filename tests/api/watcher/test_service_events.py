@@ -5,8 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from activities.api.controlplane import ControlPlane
-from activities.api.kinds import (
+from activities.api.kubernetes.kinds import (
     CONTROL_PLANE,
     EXTERNAL_SECRET,
     KEYSTONE_SERVICE,
@@ -17,7 +16,8 @@ from activities.api.kinds import (
     PUSH_SECRET,
     SECRET,
 )
-from activities.api.order import OrderRef
+from activities.api.orders.identity import OrderRef
+from activities.api.planes.controlplane import ControlPlane
 from activities.keystone.logins.passwords import GENERATION
 from activities.kinds.keystoneservice import delivery
 from activities.kinds.keystoneservice.kind import KIND

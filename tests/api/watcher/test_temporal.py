@@ -12,8 +12,8 @@ from temporalio.exceptions import ApplicationError
 from temporalio.testing import WorkflowEnvironment
 from temporalio.worker import UnsandboxedWorkflowRunner, Worker
 
-from activities.api.kinds import KEYSTONE_PROJECT
-from activities.api.order import OrderRef
+from activities.api.kubernetes.kinds import KEYSTONE_PROJECT
+from activities.api.orders.identity import OrderRef
 from deploy.local.part import Stack
 from tests.support.waiting import until
 from tests.support.watcher.forwarder import forwarding

@@ -10,7 +10,7 @@ import hvac
 import pytest
 import pytest_asyncio
 
-from activities.api.openbao import OpenBaoAddress
+from activities.api.planes.openbao import OpenBaoAddress
 from activities.clients.errors import OpenBaoError
 from activities.clients.openbao.sessions import OpenBao, Session
 from activities.kinds.mariadbdatabase.sql import is_same_role, role

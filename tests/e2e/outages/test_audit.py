@@ -9,7 +9,7 @@ from copy import deepcopy
 import pytest
 import pytest_asyncio
 
-from activities.keystone import findings
+from activities.keystone.lookups import findings
 from deploy.local import kube
 from deploy.local.parts import mariadb
 from deploy.local.parts.operator import SYSTEM

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from activities.api.openbao import TENANT_STORE
+from activities.api.planes.openbao import TENANT_STORE
 from deploy.local import kube
 from deploy.local.parts import rabbitmq, stores
 from deploy.local.provide import rabbitmq as installed

@@ -5,7 +5,7 @@ from contextlib import asynccontextmanager
 
 import pytest
 
-from activities.api.controlplane import PAUSED
+from activities.api.planes.controlplane import PAUSED
 from deploy.local import kube
 from tests.support.stack.breakpoints import worker_with_breakpoints
 from tests.support.stack.bystander import accepted

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 import pytest
 import yaml
 
-from activities.api.requests import DELETION_PROTECTION
+from activities.api.orders.requests import DELETION_PROTECTION
 from deploy.local import kube
 from deploy.local.provide import helm3
 from tests import ROOT

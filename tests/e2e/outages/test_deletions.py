@@ -8,8 +8,8 @@ from functools import partial
 import pytest
 import yaml
 
-from activities.api.openbao import tenant_store
-from activities.api.requests import DELETION_PROTECTION
+from activities.api.orders.requests import DELETION_PROTECTION
+from activities.api.planes.openbao import tenant_store
 from deploy.local import kube
 from deploy.local.parts import mariadb, openbao
 from tests import ROOT

@@ -6,7 +6,7 @@ import re
 
 import pytest
 
-from activities.api.kinds import KORC_GROUP
+from activities.api.kubernetes.kinds import KORC_GROUP
 from deploy.local import kube
 from tests.support.stack.gateway import NO_RESPONSE, gateway_before_keystone
 from tests.support.stack.services import account, catalog

@@ -5,7 +5,7 @@ from functools import partial
 
 import pytest
 
-from activities.api.times import rfc3339
+from activities.api.text.times import rfc3339
 from tests.support.stack.stage import until
 from tests.support.stack.tenants import CHILD_RESOURCES
 

@@ -6,16 +6,16 @@ from functools import partial
 
 import pytest
 
-from activities.api.controlplane import PAUSED
-from activities.api.lockout import Lockout, LockoutPhase
+from activities.api.planes.controlplane import PAUSED
+from activities.api.revoke.request import RevokePhase, RevokeRequest
 from deploy.local import kube
 from tests import ROOT
 from tests.support.command_line import run
 from tests.support.pages import blocks_under
-from tests.support.stack.lockouts import whole_tenant
 from tests.support.stack.people import editor
 from tests.support.stack.previews import restoring_assignments, set_assignments
 from tests.support.stack.reused_names import deleted, preview, ready, rejected, strip
+from tests.support.stack.revoke_requests import whole_tenant
 from tests.support.stack.shell import Shell
 from tests.support.stack.stage import LEASES, TARGET, until
 from tests.support.stack.vhosts import needs_broker
@@ -30,10 +30,10 @@ def impatient_watcher(stage):
     return watcher_with(stage, C5C3_ORPHAN_SECONDS=str(GRACE))
 
 
-async def lockouts(stage):
-    """Returns the lockouts, except those that have been undone and are about to be deleted."""
+async def revoke_requests(stage):
+    """Returns the revoke requests, except those that have been undone and are about to be deleted."""
     leases = await kube.items(stage.stack, "management", LEASES, selector="c5c3.io/lockout")
-    return [each for each in map(Lockout.parse, leases) if each.phase is not LockoutPhase.RESTORED]
+    return [each for each in map(RevokeRequest.parse, leases) if each.phase is not RevokePhase.RESTORED]
 
 
 async def test_every_kind_loses_its_access_and_returns_with_the_same_ids_and_data(real_stack, tmp_path):
@@ -59,8 +59,8 @@ async def test_every_kind_loses_its_access_and_returns_with_the_same_ids_and_dat
             assert [(await team.project.status())["projectID"], (await team.user.status())["userID"]] == ids
             assert await tenant.database.sql(await tenant.database.delivered(), f"SELECT * FROM {table}") == [(42,)]
             assert await tenant.vhost.receive() == "kept"
-            # A lockout ends at its next pass after the order is Ready.
-            await until(partial(lockouts, real_stack), lambda left: not left)
+            # A revoke request ends at its next pass after the order is Ready.
+            await until(partial(revoke_requests, real_stack), lambda left: not left)
 
 
 async def test_later_namespace_on_a_target_cluster_does_not_restore_the_access(real_stack, tmp_path):
@@ -77,7 +77,7 @@ async def test_later_namespace_on_a_target_cluster_does_not_restore_the_access(r
         await ready(*it.team.orders)
         assert await it.team.credential.logs_in()
         await deleted(*it.team.orders)
-        assert (await it.keystone_ids(), await lockouts(real_stack)) == ([], [])
+        assert (await it.keystone_ids(), await revoke_requests(real_stack)) == ([], [])
 
 
 async def test_frozen_orders_in_a_later_namespace_keep_no_access_alive(real_stack, tmp_path):
@@ -111,7 +111,7 @@ async def test_slow_restore_does_not_cut_off_its_last_namespaces(real_stack):
             await asyncio.sleep(5 * GRACE)
             await ready(users[0])
             await asyncio.sleep(GRACE)
-            assert await lockouts(real_stack) == []
+            assert await revoke_requests(real_stack) == []
             await ready(*users[1:])
         assert all([await user.logs_in(password) for user, password in zip(users, passwords, strict=True)])
         await deleted(*users)

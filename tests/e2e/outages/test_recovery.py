@@ -7,7 +7,7 @@ from functools import partial
 
 import pytest
 
-from activities.api.openbao import TENANT_STORE
+from activities.api.planes.openbao import TENANT_STORE
 from deploy.local import kube
 from tests.support.fakes.external_secrets import STORE_FINALIZER
 from tests.support.stack.entries import Entry, endpoints

@@ -7,7 +7,7 @@ import pytest
 
 from deploy.local import kube
 from deploy.local.parts import planes
-from tests.support.stack.lockouts import whole_tenant
+from tests.support.stack.revoke_requests import whole_tenant
 from tests.support.stack.shell import Shell
 from tests.support.stack.stage import LEASES, condition, until
 from tests.support.stack.vhosts import closed, connect, is_open, needs_broker

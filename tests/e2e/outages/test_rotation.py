@@ -6,7 +6,7 @@ from functools import partial
 
 import pytest
 
-from activities.api.replies import Rotated
+from activities.api.temporal.replies import Rotated
 from tests.support.stack.services import (
     GENERATION,
     Service,

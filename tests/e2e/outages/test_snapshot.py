@@ -10,7 +10,7 @@ import pytest
 from tests.support.registry import REGISTRY
 from tests.support.stack.backups import stopped
 from tests.support.stack.denied_requests import REFUSES
-from tests.support.stack.lockouts import whole_tenant
+from tests.support.stack.revoke_requests import whole_tenant
 from tests.support.stack.stage import until
 from tests.support.stack.vhosts import needs_broker
 

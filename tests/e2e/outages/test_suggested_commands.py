@@ -12,8 +12,9 @@ from types import SimpleNamespace
 import pytest
 from temporalio.common import SearchAttributePair, TypedSearchAttributes
 
-from activities.api import probed_login, search
-from activities.keystone import findings
+from activities.api.planes import probed_login
+from activities.api.temporal import search
+from activities.keystone.lookups import findings
 from deploy.local import kube
 from tests.support.fakes.external_secrets import STORE_FINALIZER
 from tests.support.pasting import HOSTILE_NAMES, pasted_arguments

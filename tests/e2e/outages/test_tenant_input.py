@@ -82,10 +82,10 @@ async def test_oversized_reason_does_not_stop_revoke(real_stack, order):
             assert await accepted(credentials) == [], revoked
             assert revoked.code == 0, revoked
     finally:
-        await delete_lockouts(real_stack)
+        await delete_revoke_requests(real_stack)
 
 
-async def delete_lockouts(stage):
+async def delete_revoke_requests(stage):
     for lease in await kube.items(stage.stack, "management", LEASES, selector="c5c3.io/lockout"):
         await stage.delete("management", LEASES, lease["metadata"]["namespace"], lease["metadata"]["name"])
 
@@ -105,7 +105,7 @@ async def test_deeply_nested_list_does_not_stop_revoke(real_stack, order):
         finally:
             async with real_stack.without("worker"):
                 await kube.patch(*registration, {"data": data})
-                await delete_lockouts(real_stack)
+                await delete_revoke_requests(real_stack)
 
 
 async def test_forged_reason_does_not_make_the_control_plane_log_in(real_stack, order):

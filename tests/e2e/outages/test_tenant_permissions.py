@@ -7,7 +7,7 @@ import shutil
 
 import pytest
 
-from activities.api.openbao import tenant_store
+from activities.api.planes.openbao import tenant_store
 from deploy.local import kube
 from deploy.local.demo import orders
 from deploy.local.provide import programs

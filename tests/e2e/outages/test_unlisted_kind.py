@@ -5,7 +5,7 @@ import json
 import pytest
 
 from tests.support.stack.conversion import failing_conversion
-from tests.support.stack.lockouts import whole_tenant
+from tests.support.stack.revoke_requests import whole_tenant
 from tests.support.stack.stage import condition, until
 from tests.support.stack.vhosts import needs_broker
 

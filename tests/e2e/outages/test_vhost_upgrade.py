@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from activities.api.order import OrderRef
+from activities.api.orders.identity import OrderRef
 from tests.support.stack.stage import until
 from tests.support.stack.vhosts import bus_of, needs_broker
 from tests.support.upgrades.installing import CHECKOUT, RELEASE_0_7, install, installed

@@ -5,7 +5,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from activities.api.times import rfc3339
+from activities.api.text.times import rfc3339
 from deploy.local import kube
 from tests.support import pods
 from tests.support.stack.stage import condition, unique, until

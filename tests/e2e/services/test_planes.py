@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from activities.api.openbao import tenant_store
+from activities.api.planes.openbao import tenant_store
 from deploy.local import kube
 from deploy.local.parts import openbao
 from tests.support.stack.external import Failing, each_failure, nowhere

@@ -14,11 +14,10 @@ import pymysql
 import pytest
 import pytest_asyncio
 
-from activities.api.openbao import OpenBaoAddress
+from activities.api.planes.openbao import OpenBaoAddress
 from activities.clients.errors import OpenBaoError
 from activities.clients.openbao.connection import OpenBaoConnection, build_tls_context
 from activities.clients.openbao.sessions import Session
-from activities.delivery.database_engine import DatabaseTenant, Encryption
 from activities.kinds.mariadbdatabase.sql import (
     CHARACTER_SET,
     COLLATION,
@@ -31,6 +30,7 @@ from activities.kinds.mariadbdatabase.sql import (
     drop_script,
     role,
 )
+from activities.mariadb.database_engine import DatabaseTenant, Encryption
 from deploy.local import stack as stacks
 from deploy.local.authority import issue
 from deploy.local.part import Part, Stack

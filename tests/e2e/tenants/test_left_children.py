@@ -2,7 +2,7 @@
 
 import pytest
 
-from activities.api.openbao import tenant_store
+from activities.api.planes.openbao import tenant_store
 from deploy.local import kube
 from deploy.local.parts import openbao
 from tests.support.stack.stage import Plane, unique, until

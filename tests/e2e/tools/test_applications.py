@@ -15,8 +15,8 @@ from tests import ROOT
 from tests.support.deploy import recipes
 from tests.support.pages import blocks_under, commands_under
 from tests.support.stack.databases import Estate
-from tests.support.stack.lockouts import whole_tenant
 from tests.support.stack.people import editor
+from tests.support.stack.revoke_requests import whole_tenant
 from tests.support.stack.shell import Shell
 from tests.support.stack.stage import CP
 from tests.support.stack.vhosts import needs_broker

@@ -12,8 +12,8 @@ from typing import Any
 import pytest
 import pytest_asyncio
 
-from activities.api.kinds import PUSH_SECRET, SECRET, Kind
-from activities.api.order import OrderRef
+from activities.api.kubernetes.kinds import PUSH_SECRET, SECRET, Kind
+from activities.api.orders.identity import OrderRef
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster, Object
 from activities.clients.kube.clusters import Clusters, connect_management

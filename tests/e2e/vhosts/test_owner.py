@@ -2,7 +2,7 @@
 
 import pytest
 
-from activities.api.order import OrderRef
+from activities.api.orders.identity import OrderRef
 from tests.support.stack.stage import PLANES, until
 from tests.support.stack.tenants import CHILD_RESOURCES
 from tests.support.stack.vhosts import bus_of, connect, is_open, needs_broker

@@ -10,7 +10,7 @@ from datetime import UTC, datetime
 
 import psutil
 
-from activities.api.times import rfc3339
+from activities.api.text.times import rfc3339
 from deploy.local import kube, processes
 from deploy.local.clustered import keystone, openbao, product, rabbitmq, temporal
 from deploy.local.clustered.postgresql import run_client

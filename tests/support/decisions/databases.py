@@ -2,10 +2,10 @@
 
 from typing import Any
 
-from activities.api.controlplane import ControlPlane
-from activities.api.order import OrderRef
+from activities.api.orders.identity import OrderRef
+from activities.api.planes.controlplane import ControlPlane
+from activities.api.specs.mariadbdatabase import MariaDBDatabaseSpec
 from activities.kinds.mariadbdatabase.manifests import DatabaseOrder
-from activities.kinds.mariadbdatabase.spec import MariaDBDatabaseSpec
 
 Object = dict[str, Any]
 

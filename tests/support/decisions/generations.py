@@ -3,10 +3,10 @@
 from dataclasses import replace
 from itertools import count
 
-from activities.api.child import Child
-from activities.api.decision import Body, Decision, ObjectKey, Observed, Write, WriteOperation, fingerprint
-from activities.api.kinds import KORC_APPLICATION_CREDENTIAL, KORC_PROJECT, SECRET
-from activities.api.rotation import CredentialStatus, Schedule
+from activities.api.children.model import Child
+from activities.api.kubernetes.kinds import KORC_APPLICATION_CREDENTIAL, KORC_PROJECT, SECRET
+from activities.api.orders.rotation import CredentialStatus, Schedule
+from activities.api.steps.decision import Body, Decision, ObjectKey, Observed, Write, WriteOperation, fingerprint
 from activities.keystone import korc
 from activities.keystone.logins.credentials import decide_credentials
 from activities.keystone.logins.login import Login

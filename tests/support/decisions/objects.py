@@ -3,13 +3,13 @@
 from datetime import datetime, timedelta
 from typing import Any
 
-from activities.api.child import Child
-from activities.api.controlplane import ControlPlane
-from activities.api.decision import Body, ObjectKey, Observed, WriteOperation, reference_to
-from activities.api.kinds import SECRET, Kind
-from activities.api.meta import Condition
-from activities.api.payloads import ObservedOrder, StepInput
-from activities.keystone.child import import_manifest, managed_manifest
+from activities.api.children.model import Child
+from activities.api.kubernetes.kinds import SECRET, Kind
+from activities.api.kubernetes.meta import Condition
+from activities.api.planes.controlplane import ControlPlane
+from activities.api.steps.decision import Body, ObjectKey, Observed, WriteOperation, reference_to
+from activities.api.steps.payloads import ObservedOrder, StepInput
+from activities.keystone.children.lifecycle import import_manifest, managed_manifest
 from activities.keystone.korc import VANISHED
 from tests.support.things import NOW, condition, korc, order, plane, project_manifests, stopped
 

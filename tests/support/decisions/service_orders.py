@@ -2,12 +2,12 @@
 
 from typing import Any
 
-from activities.api.child import Child
-from activities.api.children import ChildState, Phase
-from activities.api.controlplane import ControlPlane
-from activities.api.decision import Body, Decision, ObjectKey, Observed, Write, WriteOperation
-from activities.api.kinds import EXTERNAL_SECRET, KORC_REGION, KORC_ROLE, KORC_ROLE_ASSIGNMENT, LEASE, Kind
-from activities.api.removal import RemovalDecision
+from activities.api.children.model import Child
+from activities.api.children.removal import RemovalDecision
+from activities.api.children.state import ChildState, Phase
+from activities.api.kubernetes.kinds import EXTERNAL_SECRET, KORC_REGION, KORC_ROLE, KORC_ROLE_ASSIGNMENT, LEASE, Kind
+from activities.api.planes.controlplane import ControlPlane
+from activities.api.steps.decision import Body, Decision, ObjectKey, Observed, Write, WriteOperation
 from activities.kinds.keystoneservice.delivery import consumer_name
 from activities.kinds.keystoneservice.manifests import ServiceOrder
 from tests.support.registration import registration

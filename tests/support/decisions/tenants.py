@@ -3,12 +3,12 @@
 from datetime import timedelta
 from typing import Any
 
-from activities.api.children import ChildManifests
-from activities.api.order import OrderRef
-from activities.api.payloads import ObservedOrder, StepInput
+from activities.api.children.manifests import ChildManifests
+from activities.api.orders.identity import OrderRef
+from activities.api.specs.keystoneproject import KeystoneProjectStatus
+from activities.api.specs.keystoneuser import KeystoneUserStatus
+from activities.api.steps.payloads import ObservedOrder, StepInput
 from activities.keystone.membership import Membership
-from activities.kinds.keystoneproject.spec import KeystoneProjectStatus
-from activities.kinds.keystoneuser.spec import KeystoneUserStatus
 from tests.support.registry import REGISTRY
 from tests.support.tenants import PROJECT, USER
 from tests.support.things import plane

@@ -17,7 +17,7 @@ from functools import lru_cache, reduce
 from operator import itemgetter
 from typing import Any, cast, override
 
-from activities.api.kinds import KORC_REGION, Kind
+from activities.api.kubernetes.kinds import KORC_REGION, Kind
 from activities.clients.errors import ClusterError, Conflict, NotServed
 from activities.clients.kube.cluster import Cluster, Object, selector
 from activities.clients.kube.transport import Transport

@@ -1,6 +1,6 @@
 """A fake cert-manager for the client certificate with which the product logs in to OpenBao."""
 
-from activities.api.kinds import CERTIFICATE, SECRET
+from activities.api.kubernetes.kinds import CERTIFICATE, SECRET
 from activities.clients.kube.cluster import Cluster
 
 

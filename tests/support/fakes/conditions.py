@@ -2,7 +2,7 @@
 
 from datetime import UTC, datetime
 
-from activities.api.kinds import Kind
+from activities.api.kubernetes.kinds import Kind
 from activities.clients.kube.cluster import Cluster, Object
 
 

@@ -15,8 +15,15 @@ from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field
 from typing import Any
 
-from activities.api.inherited import is_own_key
-from activities.api.kinds import EXTERNAL_SECRET, PUSH_SECRET, SECRET, SECRET_STORE, VAULT_DYNAMIC_SECRET, Kind
+from activities.api.kubernetes.kinds import (
+    EXTERNAL_SECRET,
+    PUSH_SECRET,
+    SECRET,
+    SECRET_STORE,
+    VAULT_DYNAMIC_SECRET,
+    Kind,
+)
+from activities.api.orders.inherited import is_own_key
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster, Object
 from tests.support.fakes.conditions import condition, now

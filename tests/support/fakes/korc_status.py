@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Any
 
-from activities.api.kinds import KORC_PROJECT, KORC_ROLE, KORC_SERVICE, KORC_USER, Kind
+from activities.api.kubernetes.kinds import KORC_PROJECT, KORC_ROLE, KORC_SERVICE, KORC_USER, Kind
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import _APPLY, Cluster, Object
 

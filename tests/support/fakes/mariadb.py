@@ -5,7 +5,7 @@ import time
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 
-from activities.api.kinds import DATABASE
+from activities.api.kubernetes.kinds import DATABASE
 from activities.clients.kube.cluster import Cluster, Object
 from tests.support.fakes.conditions import set_ready
 

@@ -10,7 +10,7 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from typing import Any, cast, override
 
-from activities.api.openbao import OpenBaoAddress
+from activities.api.planes.openbao import OpenBaoAddress
 from activities.clients.errors import OpenBaoError
 from activities.clients.openbao.connection import Body, OpenBaoConnection
 from activities.clients.openbao.sessions import OpenBao, Session, query_role_name

@@ -16,7 +16,7 @@ from datetime import UTC, datetime, timedelta
 
 import yaml
 
-from activities.api.kinds import SECRET
+from activities.api.kubernetes.kinds import SECRET
 from deploy.local.authority import authority, issue
 from tests.support.fakes.keystone import ADMIN_CREDENTIAL, ADMIN_PASSWORD
 

@@ -4,7 +4,7 @@ from base64 import b64decode
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 
-from activities.api.kinds import BROKER_PERMISSION, BROKER_USER, BROKER_VHOST, RABBITMQ_CLUSTER, SECRET, Kind
+from activities.api.kubernetes.kinds import BROKER_PERMISSION, BROKER_USER, BROKER_VHOST, RABBITMQ_CLUSTER, SECRET, Kind
 from activities.clients import rabbitmq
 from activities.clients.kube.cluster import Cluster, Object
 

@@ -13,11 +13,11 @@ from typing import Any
 
 from aiohttp import web
 
-from activities.api.kinds import KEYSTONE_PROJECT, LEASE, MARIADB, SECRET
+from activities.api.kubernetes.kinds import KEYSTONE_PROJECT, LEASE, MARIADB, SECRET
 from activities.clients.kube.cluster import Cluster
 from activities.clients.kube.transport import Transport
 from tests.support.registry import REGISTRY
-from watcher.events.mapping import sources_of
+from watcher.events.sources import sources_of
 
 _PLURALS = {kind.plural for kind in (SECRET, LEASE, MARIADB, *(source.kind for source in sources_of(REGISTRY)))}
 

@@ -18,7 +18,7 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import ExtendedKeyUsageOID
 
-from activities.api.openbao import OpenBaoAddress
+from activities.api.planes.openbao import OpenBaoAddress
 from deploy.local.authority import Pair, authority, issue
 
 TOKEN = "s.the-client-token"

@@ -5,9 +5,9 @@ Shared steps and gates are the product's, as in `tests.support.flows.world`.
 
 from typing import Any, override
 
-from activities.api.kinds import MARIADB_DATABASE
-from activities.api.payloads import RemovalOutcome, StepInput
-from activities.api.verdict import Outcome, Verdict
+from activities.api.kubernetes.kinds import MARIADB_DATABASE
+from activities.api.orders.verdict import Outcome, Verdict
+from activities.api.steps.payloads import RemovalOutcome, StepInput
 from activities.engine.runner import CheckResult, StepRunner
 from activities.kinds.mariadbdatabase import reasons
 from activities.kinds.mariadbdatabase.kind import KIND, skipped_delivery

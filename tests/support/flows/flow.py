@@ -14,10 +14,11 @@ from temporalio.contrib.pydantic import pydantic_data_converter
 from temporalio.service import RPCError
 from temporalio.testing import FastForwardInterruptedError, WorkflowEnvironment
 
-from activities.api import payloads, retries
-from activities.api.order import CHANGED, RESYNC
-from activities.api.payloads import PollInput
-from activities.api.replies import Described
+from activities.api.orders.identity import CHANGED, RESYNC
+from activities.api.steps import payloads
+from activities.api.steps.payloads import PollInput
+from activities.api.temporal import retries
+from activities.api.temporal.replies import Described
 from tests.support.flows.world import FakeWorld, Hook
 from tests.support.waiting import until
 from workflows.schedule import RunState

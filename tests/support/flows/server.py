@@ -15,7 +15,7 @@ from temporalio.client import Client
 from temporalio.contrib.pydantic import pydantic_data_converter
 from temporalio.testing import TimeSkippingConfig, WorkflowEnvironment
 
-from activities.api.search import ALL
+from activities.api.temporal.search import ALL
 from deploy.local.parts.temporal import ONE_PARTITION
 from tests.support.flows.flow import Flow
 from tests.support.flows.gate import Gate

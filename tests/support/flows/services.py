@@ -7,9 +7,9 @@ from typing import Any, override
 
 from temporalio.exceptions import ApplicationError
 
-from activities.api.kinds import KEYSTONE_SERVICE
-from activities.api.payloads import RemovalOutcome, RotationRequest, StepInput
-from activities.api.verdict import Outcome, Verdict
+from activities.api.kubernetes.kinds import KEYSTONE_SERVICE
+from activities.api.orders.verdict import Outcome, Verdict
+from activities.api.steps.payloads import RemovalOutcome, RotationRequest, StepInput
 from activities.engine.errors import as_application_errors
 from activities.engine.runner import CheckResult, StepRunner
 from activities.kinds.keystoneservice import reasons

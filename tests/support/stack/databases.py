@@ -19,8 +19,8 @@ from typing import Any
 import hvac
 import pymysql
 
-from activities.api.openbao import tenant_store
-from activities.delivery.database_engine import DatabaseTenant
+from activities.api.planes.openbao import tenant_store
+from activities.mariadb.database_engine import DatabaseTenant
 from deploy.local import kube
 from deploy.local.parts import mariadb, openbao, planes
 from deploy.local.topology import Topology, service_port

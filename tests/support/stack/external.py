@@ -9,7 +9,7 @@ from pathlib import Path
 
 import yaml
 
-from activities.api.response_bodies import simplify_bodies
+from activities.api.text.response_bodies import simplify_bodies
 from deploy.local import kube
 from deploy.local.authority import authority
 from deploy.local.parts import keystone, planes

@@ -16,7 +16,7 @@ from typing import Any
 
 import yaml
 
-from activities.api.kinds import SECRET
+from activities.api.kubernetes.kinds import SECRET
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster, Object
 from activities.keystone import korc

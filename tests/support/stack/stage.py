@@ -20,7 +20,7 @@ from typing import Any, Self
 from temporalio.client import Client, WorkflowExecution, WorkflowExecutionStatus, WorkflowHandle
 from temporalio.service import RPCError, RPCStatusCode
 
-from activities.api.requests import DELETION_PROTECTION
+from activities.api.orders.requests import DELETION_PROTECTION
 from deploy.local import kube
 from deploy.local import stack as stacks
 from deploy.local.api import Api, ApiError

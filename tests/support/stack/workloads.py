@@ -11,7 +11,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from activities.api.times import rfc3339
+from activities.api.text.times import rfc3339
 from deploy.local import kube, pki
 from deploy.local.api import ApiError
 from deploy.local.provide import programs

@@ -2,7 +2,7 @@
 
 from base64 import b64decode
 
-from activities.api.order import OrderRef
+from activities.api.orders.identity import OrderRef
 from activities.clients.kube.cluster import Object
 from activities.keystone.logins.passwords import GENERATION
 from activities.kinds.keystoneservice import delivery

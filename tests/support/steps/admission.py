@@ -1,11 +1,11 @@
-"""Registrations and lockouts that admission reads."""
+"""Registrations and revoke requests that admission reads."""
 
 from base64 import b64encode
 from typing import Any, Self, override
 from unittest.mock import AsyncMock
 
-from activities.api.decision import Body
-from activities.api.lockout import Lockout
+from activities.api.revoke.request import RevokeRequest
+from activities.api.steps.decision import Body
 from activities.clients.kube.cluster import Cluster
 from activities.clients.kube.clusters import Clusters, Registration, Target, UnregisteredCluster
 from tests.support.fakes.apiserver import FakeApiServer
@@ -61,5 +61,7 @@ class Registered(Clusters):
         return (await super().target(name))._replace(server=server)
 
 
-def lockout(cluster: str = "", **more: Any) -> Lockout:
-    return Lockout(plane_namespace="openstack", namespace="team-a", cluster=cluster, since=NOW, requested=NOW, **more)
+def revoke_request(cluster: str = "", **more: Any) -> RevokeRequest:
+    return RevokeRequest(
+        plane_namespace="openstack", namespace="team-a", cluster=cluster, since=NOW, requested=NOW, **more
+    )

@@ -8,8 +8,8 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from activities.api.decision import Body, ObjectKey
-from activities.api.kinds import KEYSTONE_PROJECT, Kind
+from activities.api.kubernetes.kinds import KEYSTONE_PROJECT, Kind
+from activities.api.steps.decision import Body, ObjectKey
 from activities.clients.kube.clusters import Clusters
 from activities.engine.context import StepContext
 from activities.engine.errors import StepObsolete
@@ -22,7 +22,7 @@ def context(kind: Kind = KEYSTONE_PROJECT, **order: Any) -> StepContext:
     """Its write guard permits every write. `inputs` describes the arguments."""
     server = FakeApiServer()
     given = inputs(**order).model_copy(update={"ref": ORDER.model_copy(update={"kind": kind.kind})})
-    guard = SimpleNamespace(check=AsyncMock(), check_order=AsyncMock(), seconds_left=15.0, is_lockout=False)
+    guard = SimpleNamespace(check=AsyncMock(), check_order=AsyncMock(), seconds_left=15.0, is_cutoff=False)
     return StepContext(REGISTRY[kind.kind], given, Clusters(server, "clusters"), server, None, None, None, guard)
 
 

@@ -4,12 +4,12 @@ from types import SimpleNamespace
 from typing import Any
 from unittest.mock import AsyncMock
 
-from activities.api.kinds import MARIADB_DATABASE, SECRET
-from activities.api.openbao import CLIENT, CLIENT_KEYS
+from activities.api.kubernetes.kinds import MARIADB_DATABASE, SECRET
+from activities.api.planes.openbao import CLIENT, CLIENT_KEYS
 from activities.kinds.mariadbdatabase.removal import SchemaDisposition
 from activities.kinds.mariadbdatabase.sql import SchemaKey, SchemaName
 from activities.kinds.mariadbdatabase.steps.context import DatabaseContext
-from activities.kinds.mariadbdatabase.steps.revocation import ReplicatedServers
+from activities.kinds.mariadbdatabase.steps.replicas import ReplicatedServers
 from activities.kinds.mariadbdatabase.steps.schema import DeletedSchema
 from tests.support.decisions.databases import plane
 from tests.support.steps.contexts import context

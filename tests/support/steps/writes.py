@@ -2,16 +2,16 @@
 
 from typing import Any
 
-from activities.api.decision import Body, Write
-from activities.api.kinds import KEYSTONE_SERVICE, KORC_PROJECT, PUSH_SECRET
-from activities.api.removal import RemovalDecision
+from activities.api.children.removal import RemovalDecision
+from activities.api.kubernetes.kinds import KEYSTONE_SERVICE, KORC_PROJECT, PUSH_SECRET
+from activities.api.steps.decision import Body, Write
 from activities.engine.context import StepContext
-from activities.keystone import child
+from activities.keystone.children import lifecycle
 from activities.kinds.keystoneservice.steps.context import ServiceContext
 from tests.support.decisions.objects import CHILDREN
 from tests.support.steps.contexts import context, put
 
-PROJECT = child.managed_manifest(CHILDREN, KORC_PROJECT, "project", {"name": "atlas"})
+PROJECT = lifecycle.managed_manifest(CHILDREN, KORC_PROJECT, "project", {"name": "atlas"})
 PUSH = {**CHILDREN.child(PUSH_SECRET, "backup"), "spec": {"deletionPolicy": "Delete"}}
 
 

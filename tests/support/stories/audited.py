@@ -6,11 +6,11 @@ from unittest import mock
 
 from hvac.exceptions import Forbidden
 
-from activities.api.kinds import MARIADB, SECRET_STORE
-from activities.api.openbao import TENANT_STORE
-from activities.api.order import OrderRef
-from activities.api.requests import RESYNC_REQUESTED
-from activities.delivery.database_engine import DatabaseTenant
+from activities.api.kubernetes.kinds import MARIADB, SECRET_STORE
+from activities.api.orders.identity import OrderRef
+from activities.api.orders.requests import RESYNC_REQUESTED
+from activities.api.planes.openbao import TENANT_STORE
+from activities.mariadb.database_engine import DatabaseTenant
 from tests.support.fakes.keystone_http import KeystoneSession
 from tests.support.registry import with_planes
 from tests.support.stories.story import ready

@@ -2,9 +2,9 @@
 
 import pytest
 
-from activities.api.requests import ROTATE_NOW
+from activities.api.orders.requests import ROTATE_NOW
 from activities.kinds.mariadbdatabase.delivery import live_credential
-from tests.support.stories.lockouts import LockedOut
+from tests.support.stories.revoke_requests import Revoked
 
 
 async def connected(story, name="one"):
@@ -31,7 +31,7 @@ async def rotate_now(story, name):
 
 
 async def revoke(story, name):
-    (access,) = await LockedOut(story).take()
+    (access,) = await Revoked(story).take()
     assert access.done
     return access.message
 

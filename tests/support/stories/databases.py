@@ -2,10 +2,10 @@
 
 import time
 
-from activities.api.kinds import DATABASE, LEASE, MARIADB_DATABASE, SECRET
-from activities.api.openbao import CLIENT
+from activities.api.kubernetes.kinds import DATABASE, LEASE, MARIADB_DATABASE, SECRET
+from activities.api.planes.openbao import CLIENT
+from activities.api.specs.mariadbdatabase import REFRESH
 from activities.kinds.mariadbdatabase import manifests
-from activities.kinds.mariadbdatabase.spec import REFRESH
 from tests.support.databases import Ordering
 from tests.support.fakes.keystone import SOMEBODY
 from tests.support.fakes.mariadb import Schema, order_of

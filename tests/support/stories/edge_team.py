@@ -1,7 +1,7 @@
 """A team whose orders are on its own cluster, beside the tenant `one` on the management cluster."""
 
-from activities.api.kinds import CONTROL_PLANE, SECRET
-from activities.api.order import OrderRef
+from activities.api.kubernetes.kinds import CONTROL_PLANE, SECRET
+from activities.api.orders.identity import OrderRef
 from tests.support.registry import REGISTRY
 from tests.support.stories import targets
 from tests.support.stories.snapshots import begun_test

@@ -2,7 +2,7 @@
 
 import hashlib
 
-from activities.api.kinds import KEYSTONE_CATALOG_ENTRY
+from activities.api.kubernetes.kinds import KEYSTONE_CATALOG_ENTRY
 from activities.clients.kube.cluster import Object
 from tests.support.fakes.keystone import SOMEBODY
 from tests.support.stories.story import KeystoneStory, event, ready

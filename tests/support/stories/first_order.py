@@ -3,7 +3,7 @@
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 
-from activities.api.kinds import Kind
+from activities.api.kubernetes.kinds import Kind
 from tests.support.fakes.rules import V2_6
 from tests.support.stories.story import Story, ready
 

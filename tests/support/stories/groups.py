@@ -1,8 +1,8 @@
 """Two orders that give groups a role on one project, and an administrator who changes those groups."""
 
-from activities.api.kinds import KEYSTONE_ROLE_ASSIGNMENT, KORC_DOMAIN, KORC_KEYSTONE_GROUP, LEASE
-from activities.api.naming import CLAIMS, GRANT
-from activities.api.order import OrderRef
+from activities.api.children.naming import CLAIMS, GRANT
+from activities.api.kubernetes.kinds import KEYSTONE_ROLE_ASSIGNMENT, KORC_DOMAIN, KORC_KEYSTONE_GROUP, LEASE
+from activities.api.orders.identity import OrderRef
 from activities.kinds.keystoneroleassignment.checks import IS_OLDER
 from tests.support.fakes.keystone import SOMEBODY
 from tests.support.stories import left_out

@@ -11,7 +11,7 @@ from functools import reduce
 from random import Random
 from typing import ClassVar
 
-from activities.api.kinds import CONTROL_PLANE, LEASE, SECRET
+from activities.api.kubernetes.kinds import CONTROL_PLANE, LEASE, SECRET
 from tests.support.stories.databases import Databases
 from tests.support.stories.entries import Entries
 from tests.support.stories.groups import GROUP, Groups

@@ -3,8 +3,8 @@
 from base64 import b64decode
 from copy import deepcopy
 
-from activities.api.kinds import SECRET
-from activities.keystone.adoption import INTERIM
+from activities.api.kubernetes.kinds import SECRET
+from activities.keystone.children.adoption import INTERIM
 from tests.support.clouds import clouds_in
 from tests.support.fakes.keystone import Refused
 from tests.support.registry import REGISTRY

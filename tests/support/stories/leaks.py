@@ -1,7 +1,7 @@
 """Replaces a leaked credential, as `rotate --now` does."""
 
-from activities.api.payloads import RotationRequest
-from activities.api.requests import ROTATE_NOW
+from activities.api.orders.requests import ROTATE_NOW
+from activities.api.steps.payloads import RotationRequest
 from tests.support.registry import REGISTRY
 from tests.support.world import run
 

@@ -8,8 +8,8 @@ from typing import Any
 
 import yaml
 
-from activities.api.kinds import CONTROL_PLANE, SECRET
-from activities.api.order import OrderRef
+from activities.api.kubernetes.kinds import CONTROL_PLANE, SECRET
+from activities.api.orders.identity import OrderRef
 from activities.clients.kube.cluster import Object
 from tests.support import clock
 from tests.support.clouds import clouds_in
@@ -294,7 +294,7 @@ class EditedPlane(ServedPlane):
             fault = await self._fault_of_secret(ref)
             # A credential that a restricted admin could not delete works for a moment after the undo.
             is_revoked = (await self.auth(ref)).get("application_credential_id") in self.undeleted
-            if is_revoked or await self._is_leaving(ref) or await self._is_locked_out():
+            if is_revoked or await self._is_leaving(ref) or await self._is_revoked():
                 self.worked.discard(ref)
             elif fault:
                 assert ref not in self.worked, f"the Secret of {ref.name!r} has worked, and now {fault}"
@@ -325,9 +325,9 @@ class EditedPlane(ServedPlane):
         self.undeleted |= {id_ for id_, row in self.keystone.rows.items() if row.maker in makers}
         return {login for login in logins if not any(id_ in login for id_ in self.undeleted)}
 
-    async def _is_locked_out(self) -> bool:
-        lockout = await self.revocations.recorded()
-        return lockout is not None and lockout.is_closed
+    async def _is_revoked(self) -> bool:
+        revoke_request = await self.revocations.recorded()
+        return revoke_request is not None and revoke_request.is_closed
 
     async def _is_leaving(self, ref: OrderRef) -> bool:
         """True if an order is deleted on which this one's login depends."""

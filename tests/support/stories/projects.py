@@ -3,7 +3,7 @@
 Either order may make the project, retain it, or use it as an existing one.
 """
 
-from activities.api.kinds import KEYSTONE_PROJECT, KORC_PROJECT
+from activities.api.kubernetes.kinds import KEYSTONE_PROJECT, KORC_PROJECT
 from activities.clients.kube.cluster import Object
 from tests.support.fakes.keystone import SOMEBODY
 from tests.support.stories.story import Story, event, ready

@@ -11,7 +11,7 @@ from datetime import UTC, datetime
 from typing import Any, override
 from urllib.parse import urlencode
 
-from activities.api.kinds import Kind
+from activities.api.kubernetes.kinds import Kind
 from activities.clients.kube.bodies import parse
 from activities.clients.kube.cluster import Object
 from activities.clients.kube.transport import error_from_response

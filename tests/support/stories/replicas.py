@@ -1,6 +1,6 @@
 """Adds a replica to the MariaDB of a story."""
 
-from activities.api.kinds import MARIADB
+from activities.api.kubernetes.kinds import MARIADB
 
 
 async def with_replica(story, servers=2):

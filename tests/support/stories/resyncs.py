@@ -2,9 +2,9 @@
 
 from typing import TYPE_CHECKING
 
-from activities.api.kinds import KORC_GROUP
+from activities.api.kubernetes.kinds import KORC_GROUP
 from activities.clients.kube.cluster import Object
-from activities.keystone.findings import FINDING, IN_DOUBT
+from activities.keystone.lookups.findings import FINDING, IN_DOUBT
 
 if TYPE_CHECKING:
     from tests.support.stories.story import Story

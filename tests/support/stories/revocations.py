@@ -1,6 +1,6 @@
 """`c5c3-orders revoke` and its undo in a story, with their invariants.
 
-An event writes the request as the command does. The lockout's passes then take turns with the orders and the
+An event writes the request as the command does. The revoke request's passes then take turns with the orders and the
 controllers, so every other event can fall into every phase.
 """
 
@@ -9,23 +9,23 @@ import time
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING
 
-from activities.api.kinds import LEASE
-from activities.api.lockout import Lockout, LockoutPhase, lease_name
-from activities.lockout.contract import LeaseRef
-from activities.lockout.steps import LockoutEnforcer, LockoutPassRunner
+from activities.api.kubernetes.kinds import LEASE
+from activities.api.revoke.request import RevokePhase, RevokeRequest, lease_name
+from activities.revoke.contract import LeaseRef
+from activities.revoke.steps import RevokeEnforcer, RevokePassRunner
 from tests.support.registry import REGISTRY
 from tests.support.stories import left_out
 from tests.support.world import run
-from watcher.queue.lockouts import SETTLED_SECONDS
+from watcher.queue.revoke_requests import SETTLED_SECONDS
 
 if TYPE_CHECKING:
     from tests.support.stories.story import Story
 
 
 class Revocations:
-    """The lockouts of the story's tenant.
+    """The revoke requests of the story's tenant.
 
-    requested  the story has had a request. Until then, a test may run a lockout by itself
+    requested  the story has had a request. Until then, a test may run a revoke request by itself
     is_active  a revocation was requested, and no undo has finished since
     ended      a revocation has reported that all access has ended, and no undo has followed
     """
@@ -41,9 +41,9 @@ class Revocations:
         self._due = 0.0
         self._seen = 0
 
-    async def recorded(self) -> Lockout | None:
+    async def recorded(self) -> RevokeRequest | None:
         lease = await self.story.admin.get(LEASE, self._lease.namespace, self._lease.name)
-        return Lockout.from_lease(lease) if lease else None
+        return RevokeRequest.from_lease(lease) if lease else None
 
     async def request(self, *, undo: bool) -> None:
         await asyncio.sleep(0.01)  # a report names its request by the time
@@ -51,7 +51,9 @@ class Revocations:
         if undo and (before is None or before.undo):
             return  # the command has nothing to do
         since = before.since if before and before.undo == undo else now
-        request = Lockout(plane_namespace=story.plane, namespace=story.tenant, undo=undo, since=since, requested=now)
+        request = RevokeRequest(
+            plane_namespace=story.plane, namespace=story.tenant, undo=undo, since=since, requested=now
+        )
         if before is None:
             await story.admin.create(LEASE, request.lease())
         else:
@@ -69,13 +71,17 @@ class Revocations:
         if left_out.STATE_NOT_REPORTED in story.left_out and self._import_has_only_its_id():
             await story.korc.turn()
         self._seen = story.admin.version
-        enforcer = LockoutEnforcer(story.world.clusters, REGISTRY, LockoutPassRunner(story.world.steps))
+        enforcer = RevokeEnforcer(story.world.clusters, REGISTRY, RevokePassRunner(story.world.steps))
         following = await run(enforcer.enforce, self._lease)
         self._due = time.monotonic() + (following.seconds or SETTLED_SECONDS)
-        lockout = await self.recorded()
-        self.is_active = lockout is not None and not (lockout.undo and lockout.is_settled)
-        if lockout is not None and lockout.report is not None and lockout.phase is LockoutPhase.TAKEN:
-            self.ended |= all(access.done for access in lockout.report.accesses)
+        revoke_request = await self.recorded()
+        self.is_active = revoke_request is not None and not (revoke_request.undo and revoke_request.is_settled)
+        if (
+            revoke_request is not None
+            and revoke_request.report is not None
+            and revoke_request.phase is RevokePhase.TAKEN
+        ):
+            self.ended |= all(access.done for access in revoke_request.report.accesses)
 
     def _import_has_only_its_id(self) -> bool:
         imports = (live for (_, _, name), live in self.story.admin.objects.items() if name.endswith("-lockout-probe"))
@@ -99,21 +105,21 @@ class Revocations:
         if not self.requested:
             return
         await self.turn()
-        lockout = await self.recorded()
-        if lockout is not None and not lockout.undo:
-            lockout = await self._settled()
-            assert lockout.report is not None
-            assert self.ended, f"the revocation has not ended all access: {lockout.report.text}"
+        revoke_request = await self.recorded()
+        if revoke_request is not None and not revoke_request.undo:
+            revoke_request = await self._settled()
+            assert revoke_request.report is not None
+            assert self.ended, f"the revocation has not ended all access: {revoke_request.report.text}"
             await self.request(undo=True)
-        if lockout is not None:
+        if revoke_request is not None:
             await self._settled()
 
-    async def _settled(self) -> Lockout:
+    async def _settled(self) -> RevokeRequest:
         for turn in range(60):
-            lockout = await self.recorded()
-            assert lockout is not None
-            if lockout.is_settled:
-                return lockout
+            revoke_request = await self.recorded()
+            assert revoke_request is not None
+            if revoke_request.is_settled:
+                return revoke_request
             # K-ORC may pause for 1000 s. The turns after that are short again, because a probe's answer expires.
             await self.story.turns(1, 1000 if turn % 20 == 19 else 10)
-        raise AssertionError(f"the lockout does not finish: {lockout.report and lockout.report.text}")
+        raise AssertionError(f"`revoke` does not finish: {revoke_request.report and revoke_request.report.text}")

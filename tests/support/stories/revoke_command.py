@@ -4,10 +4,10 @@ import asyncio
 from types import SimpleNamespace
 from unittest.mock import AsyncMock
 
-from activities.api.kinds import LEASE
-from activities.api.lockout import LABELS, Lockout
-from activities.lockout.contract import LeaseRef
-from activities.lockout.steps import LockoutEnforcer, LockoutPassRunner
+from activities.api.kubernetes.kinds import LEASE
+from activities.api.revoke.request import LABELS, RevokeRequest
+from activities.revoke.contract import LeaseRef
+from activities.revoke.steps import RevokeEnforcer, RevokePassRunner
 from tests.support.registry import REGISTRY
 from tests.support.world import run
 from worker.cli.revoke import revoke
@@ -30,23 +30,23 @@ async def followed(story, **options):
 
 async def recorded(story):
     leases = (await story.admin.list(LEASE, story.plane, labels=LABELS))["items"]
-    return Lockout.from_lease(leases[0]) if leases else None
+    return RevokeRequest.from_lease(leases[0]) if leases else None
 
 
 async def one_pass(story):
     lease = LeaseRef(namespace=story.plane, name=(await recorded(story)).name)
-    await run(LockoutEnforcer(story.world.clusters, REGISTRY, LockoutPassRunner(story.world.steps)).enforce, lease)
+    await run(RevokeEnforcer(story.world.clusters, REGISTRY, RevokePassRunner(story.world.steps)).enforce, lease)
     return await recorded(story)
 
 
 async def settle(story):
     """Passes take turns with the orders and the controllers."""
     for _ in range(60):
-        lockout = await one_pass(story)
+        revoke_request = await one_pass(story)
         await story.turns(1, 4)
-        if lockout.is_settled:
-            return lockout.report
-    raise AssertionError(lockout.report)
+        if revoke_request.is_settled:
+            return revoke_request.report
+    raise AssertionError(revoke_request.report)
 
 
 async def revoked(story):

@@ -1,6 +1,6 @@
 """Rotates the credential of any Keystone kind, and reads the result."""
 
-from activities.api.payloads import RotationRequest
+from activities.api.steps.payloads import RotationRequest
 from tests.support.fakes.keystone import Refused
 from tests.support.stories.story import ready
 from tests.support.world import run

@@ -6,11 +6,11 @@ A CredentialRotation concerns the first order.
 from collections import Counter
 from typing import Any
 
-from activities.api.children import REQUESTED
-from activities.api.kinds import CREDENTIAL_ROTATION, KEYSTONE_SERVICE, KORC_USER, SECRET
-from activities.api.order import OrderRef
+from activities.api.children.manifests import REQUESTED
+from activities.api.kubernetes.kinds import CREDENTIAL_ROTATION, KEYSTONE_SERVICE, KORC_USER, SECRET
+from activities.api.orders.identity import OrderRef
+from activities.keystone.deletion.choice_of_login import LOGIN
 from activities.keystone.logins.passwords import GENERATION
-from activities.keystone.revocation import LOGIN
 from activities.kinds.keystoneservice import manifests
 from tests.support.fakes.keystone import SOMEBODY, Resource
 from tests.support.services import CATALOG

@@ -2,9 +2,9 @@
 
 from dataclasses import replace
 
-from activities.api.kinds import CONTROL_PLANE, KORC_PROJECT, LEASE, NAMESPACE
-from activities.api.naming import CLAIMS, GRANT
-from activities.api.order import OrderRef
+from activities.api.children.naming import CLAIMS, GRANT
+from activities.api.kubernetes.kinds import CONTROL_PLANE, KORC_PROJECT, LEASE, NAMESPACE
+from activities.api.orders.identity import OrderRef
 from activities.clients.kube.cluster import Object
 from deploy.local import kube
 from deploy.local.api import Api

@@ -18,7 +18,7 @@ from typing import Any
 
 import pytest
 
-from activities.api.kinds import Kind
+from activities.api.kubernetes.kinds import Kind
 from activities.engine.steps import Registry
 from tests.support import clock
 from tests.support.fakes.rules import V2_6, VERSIONS

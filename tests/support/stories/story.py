@@ -15,13 +15,13 @@ from typing import Any, ClassVar, cast
 
 from temporalio.exceptions import ApplicationError
 
-from activities.api.controlplane import PAUSED
-from activities.api.gates import ACCESS_REVOKED
-from activities.api.kinds import CONTROL_PLANE, Kind
-from activities.api.order import OrderRef
+from activities.api.kubernetes.kinds import CONTROL_PLANE, Kind
+from activities.api.orders.gates import ACCESS_REVOKED
+from activities.api.orders.identity import OrderRef
+from activities.api.planes.controlplane import PAUSED
 from activities.clients.kube.cluster import Object
 from activities.clients.kube.clusters import Clusters
-from activities.keystone.adoption import INTERIM
+from activities.keystone.children.adoption import INTERIM
 from tests.support.fakes.apiserver import FakeApiServer, Reads
 from tests.support.fakes.keystone import INSTALLATION, SOMEBODY, Resource
 from tests.support.kinds import KINDS
@@ -143,7 +143,7 @@ class Story:
             await self.is_resynced()
             await self.rests()
         await self.holds_in_the_end()
-        await self.lockout_has_left_nothing()
+        await self.revoke_has_left_nothing()
         if self.resyncs.requested or self._rehearses:
             told.append("every order is resynced, and time passes")
             await self.resync_changes_nothing()
@@ -456,7 +456,7 @@ class Story:
                 f"{name!r} stays: {_conditions_text(live)}"
             )
 
-    async def lockout_has_left_nothing(self) -> None:
+    async def revoke_has_left_nothing(self) -> None:
         """Checks that no order is still refused, and that only what a person has disabled is disabled."""
         for ref in self.all_refs():
             live = await self.world.find(ref)
@@ -486,7 +486,7 @@ class Story:
             await self.is_served_again(ref)
         assert self.logins() or not (served and had_logins), "no login works after the undo"
         await self.holds_in_the_end()
-        await self.lockout_has_left_nothing()
+        await self.revoke_has_left_nothing()
 
     async def is_served_again(self, ref: OrderRef) -> None:
         live = await self.world.live(ref)

@@ -5,8 +5,8 @@ from contextlib import suppress
 
 from temporalio.exceptions import ApplicationError
 
-from activities.api.kinds import CONTROL_PLANE
-from activities.api.order import OrderRef
+from activities.api.kubernetes.kinds import CONTROL_PLANE
+from activities.api.orders.identity import OrderRef
 from tests.support.registry import REGISTRY
 from tests.support.runner import Runner
 from tests.support.steps.admission import Registered

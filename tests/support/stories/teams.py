@@ -7,14 +7,14 @@ from datetime import UTC, datetime
 
 from temporalio.exceptions import ApplicationError
 
-from activities.api.kinds import LEASE
-from activities.api.lockout import Lockout
-from activities.api.order import OrderRef
-from activities.api.payloads import LifecycleState
-from activities.api.requests import ROTATE_NOW
-from activities.kinds.mariadbdatabase.spec import REFRESH
-from activities.lockout.contract import LeaseRef
-from activities.lockout.steps import LockoutEnforcer, LockoutPassRunner
+from activities.api.kubernetes.kinds import LEASE
+from activities.api.orders.identity import OrderRef
+from activities.api.orders.requests import ROTATE_NOW
+from activities.api.revoke.request import RevokeRequest
+from activities.api.specs.mariadbdatabase import REFRESH
+from activities.api.steps.payloads import LifecycleState
+from activities.revoke.contract import LeaseRef
+from activities.revoke.steps import RevokeEnforcer, RevokePassRunner
 from tests.support.fakes.apiserver import FakeApiServer
 from tests.support.registry import REGISTRY
 from tests.support.stories.entries import endpoints
@@ -170,7 +170,7 @@ class Team:
         self.server.collect()
 
     def _watched(self, ref):
-        """Returns the versions of the order, the orders it refers to, its children, the plane and the lockouts."""
+        """Returns the versions of the order, the orders it refers to, its children, the plane and revoke requests."""
         orders = self.orders()
         spec = orders.get(ref, {}).get("spec", {})
         names = (ref.name, *(spec[field]["name"] for field in ("userRef", "projectRef") if field in spec))
@@ -200,16 +200,16 @@ class Team:
         """Runs `c5c3-orders revoke` for the team until it has finished."""
         story, now = self.story, datetime.now(UTC)
         where = {"plane_namespace": story.plane, "namespace": NAMESPACE, "cluster": self.cluster}
-        request = Lockout(**where, since=now, requested=now)
+        request = RevokeRequest(**where, since=now, requested=now)
         await story.admin.create(LEASE, request.lease())
-        enforcer = LockoutEnforcer(story.world.clusters, REGISTRY, LockoutPassRunner(story.world.steps))
+        enforcer = RevokeEnforcer(story.world.clusters, REGISTRY, RevokePassRunner(story.world.steps))
         for _ in range(30):
             await run(enforcer.enforce, LeaseRef(namespace=story.plane, name=request.name))
-            lockout = Lockout.from_lease(await story.admin.get(LEASE, story.plane, request.name))
-            if lockout.is_settled:
+            revoke_request = RevokeRequest.from_lease(await story.admin.get(LEASE, story.plane, request.name))
+            if revoke_request.is_settled:
                 return
             await story.settles(1)
-        raise AssertionError(f"the revocation does not finish: {lockout.report.text}")
+        raise AssertionError(f"the revocation does not finish: {revoke_request.report.text}")
 
 
 def with_prefix_of(ref, other, status):

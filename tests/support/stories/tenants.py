@@ -9,8 +9,8 @@ from base64 import b64decode
 from contextlib import suppress
 from functools import cache
 
-from activities.api.kinds import CONTROL_PLANE, SECRET
-from activities.api.order import OrderRef
+from activities.api.kubernetes.kinds import CONTROL_PLANE, SECRET
+from activities.api.orders.identity import OrderRef
 from activities.clients.kube.cluster import Object
 from tests.support.clouds import clouds_in
 from tests.support.fakes.external_secrets import FakeExternalSecrets
@@ -210,7 +210,7 @@ class Tenants(KeystoneStory):
         self.keystone.rows[self.keystone.id_of("User", "admin")].secret = ADMIN_PASSWORD["password"]
 
     async def rests(self) -> None:
-        """After a lockout, it also waits for the next try of a refused login."""
+        """After a revoke request, it also waits for the next try of a refused login."""
         await super().rests()
         if self.keystone.locked_until and await self._is_login_refused():
             await self.turns(1, 6 * 3600)

@@ -12,12 +12,12 @@ from datetime import UTC, datetime
 from temporalio import activity
 from temporalio.exceptions import ApplicationError
 
-from activities.api.controlplane import ControlPlane
-from activities.api.kinds import CONTROL_PLANE, LEASE
-from activities.api.lockout import Lockout
-from activities.api.order import OrderRef
-from activities.api.requests import ROTATE_NOW
-from activities.lockout.steps import LockoutPassRunner
+from activities.api.kubernetes.kinds import CONTROL_PLANE, LEASE
+from activities.api.orders.identity import OrderRef
+from activities.api.orders.requests import ROTATE_NOW
+from activities.api.planes.controlplane import ControlPlane
+from activities.api.revoke.request import RevokeRequest
+from activities.revoke.steps import RevokePassRunner
 from tests.support.registry import REGISTRY
 from tests.support.stories.databases import Databases
 from tests.support.stories.entries import Entries
@@ -188,13 +188,15 @@ async def allow_like(story, namespace):
 
 
 async def revoke_once(story, order: OrderRef, watching):
-    """Runs one pass of a lockout of the order's namespace, inside the block `watching()`."""
+    """Runs one pass of a revoke request of the order's namespace, inside the block `watching()`."""
     now = datetime.now(UTC)
-    request = Lockout(plane_namespace=story.plane, namespace=order.namespace, undo=False, since=now, requested=now)
+    request = RevokeRequest(
+        plane_namespace=story.plane, namespace=order.namespace, undo=False, since=now, requested=now
+    )
     lease = await story.admin.create(LEASE, request.lease())
     plane = ControlPlane.model_validate(await story.admin.get(CONTROL_PLANE, story.plane, "cp"))
     async with watching():
-        await run(LockoutPassRunner(story.world.steps).run, Lockout.from_lease(lease), [plane])
+        await run(RevokePassRunner(story.world.steps).run, RevokeRequest.from_lease(lease), [plane])
     await story.admin.delete(LEASE, story.plane, request.name, lease["metadata"]["uid"])
 
 

@@ -5,7 +5,7 @@ from base64 import b64decode
 from datetime import UTC, datetime
 from unittest import mock
 
-from activities.api.kinds import RABBITMQ_CLUSTER, RABBITMQ_VHOST, SECRET
+from activities.api.kubernetes.kinds import RABBITMQ_CLUSTER, RABBITMQ_VHOST, SECRET
 from activities.clients import rabbitmq
 from activities.clients.kube.cluster import Object
 from tests.support.fakes.external_secrets import FakeExternalSecrets

@@ -43,7 +43,7 @@ class Release:
     tree: Path
 
     def serves(self, kind: str) -> bool:
-        """`Lockout` stands for the command `revoke`."""
+        """`RevokeRequest` stands for the command `revoke`."""
         return (self.tree / "workflows" / kind.lower()).exists()
 
     async def run(self, stage: Stage, *words: str, **variables: str) -> bytes:

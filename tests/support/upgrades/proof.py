@@ -255,7 +255,7 @@ async def _begin_grace_periods(made: Installation) -> None:
 
 
 async def _clear(made: Installation) -> None:
-    """Removes the lockout, and what a failed test has left."""
+    """Removes the revoke request, and what a failed test has left."""
     stage = made.stage
     left = [order for order in made.orders if kind_of(order) != "ControlPlane" and await order.live()]
     for order in left:

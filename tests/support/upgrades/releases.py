@@ -6,7 +6,7 @@ from workflows.keystoneproject.teardown import KeystoneProjectTeardown
 from workflows.keystoneproject.workflow import KeystoneProject
 
 with workflow.unsafe.imports_passed_through():
-    from activities.api import payloads
+    from activities.api.steps import payloads
     from workflows.schedule import RunState
 
 

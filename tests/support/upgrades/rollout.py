@@ -16,7 +16,7 @@ from temporalio.api.enums.v1 import EventType
 from temporalio.api.history.v1 import HistoryEvent
 from temporalio.client import Client
 
-from activities.api.order import OrderRef
+from activities.api.orders.identity import OrderRef
 from activities.clients.kube.cluster import Object
 from activities.kinds.keystoneproject import reasons
 from deploy.local import kube

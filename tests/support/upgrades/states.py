@@ -6,7 +6,7 @@ from dataclasses import dataclass
 
 from temporalio.service import RPCError
 
-from activities.api.order import CHANGED, OrderRef
+from activities.api.orders.identity import CHANGED, OrderRef
 from activities.kinds.keystoneproject import reasons
 from tests.support.upgrades.rollout import Rollout
 from tests.support.waiting import reconciled, until

@@ -3,12 +3,12 @@
 from collections.abc import Hashable, Iterable, Sequence
 from functools import cache
 
-from activities.api.kinds import Kind
-from activities.api.order import OrderRef
+from activities.api.kubernetes.kinds import Kind
+from activities.api.orders.identity import OrderRef
 from activities.engine.steps import Registry
 from tests.support.registry import REGISTRY
 from watcher.events.handler import EventHandler
-from watcher.events.mapping import sources_of
+from watcher.events.sources import sources_of
 from watcher.index.orders import OrderIndex
 
 DELETING = "2026-11-30T00:00:00Z"

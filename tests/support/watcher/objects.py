@@ -5,8 +5,8 @@ import time
 from collections.abc import AsyncIterator
 from typing import Any
 
-from activities.api.lockout import Lockout
-from activities.api.order import OrderRef
+from activities.api.orders.identity import OrderRef
+from activities.api.revoke.request import RevokeRequest
 from watcher.queue.signals import SignalNotAccepted
 
 Object = dict[str, Any]
@@ -125,7 +125,7 @@ class Recorder:
 
     def __init__(self) -> None:
         self.signals: list[tuple[float, OrderRef, bool]] = []
-        self.lockouts: list[Lockout] = []
+        self.revoke_requests: list[RevokeRequest] = []
         self.tries = 0
         self.refusing: SignalNotAccepted | None = None
         self.poison: OrderRef | None = None
@@ -163,10 +163,10 @@ class Recorder:
             raise self.refusing
         self.resyncs.append(ref)
 
-    async def signal_lockout(self, lockout: Lockout) -> None:
+    async def signal_revoke(self, revoke_request: RevokeRequest) -> None:
         if self.refusing:
             raise self.refusing
-        self.lockouts.append(lockout)
+        self.revoke_requests.append(revoke_request)
 
     async def open_runs(self, kind: str) -> AsyncIterator[OrderRef]:
         if self.refusing:

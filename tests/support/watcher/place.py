@@ -9,8 +9,8 @@ from typing import Any
 
 import yaml
 
-from activities.api.kinds import CONTROL_PLANE, KEYSTONE_PROJECT, KORC_PROJECT, Kind
-from activities.api.order import OrderRef
+from activities.api.kubernetes.kinds import CONTROL_PLANE, KEYSTONE_PROJECT, KORC_PROJECT, Kind
+from activities.api.orders.identity import OrderRef
 from activities.clients.errors import ClusterError, Conflict
 from activities.clients.kube.cluster import Cluster
 from activities.clients.kube.clusters import connect_management

@@ -5,7 +5,7 @@ import asyncio
 from temporalio.client import Client
 from temporalio.service import RPCError
 
-from activities.api.order import OrderRef
+from activities.api.orders.identity import OrderRef
 
 
 async def state(client: Client, ref: OrderRef) -> str:

@@ -5,8 +5,8 @@ from temporalio import workflow
 from workflows import loop
 
 with workflow.unsafe.imports_passed_through():
-    from activities.api import payloads
-    from activities.api.verdict import Outcome
+    from activities.api.orders.verdict import Outcome
+    from activities.api.steps import payloads
     from activities.kinds.keystoneproject.kind import KIND
     from workflows.schedule import RunState
 

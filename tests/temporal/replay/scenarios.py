@@ -9,10 +9,11 @@ from temporalio.client import WorkflowHistory, WorkflowUpdateFailedError
 from temporalio.common import RetryPolicy
 from temporalio.testing import WorkflowEnvironment
 
-from activities.api import payloads, retries
-from activities.api.controlplane import PAUSED
-from activities.api.payloads import FINISHED, RemovalOutcome
-from activities.api.verdict import Verdict, not_ready
+from activities.api.orders.verdict import Verdict, not_ready
+from activities.api.planes.controlplane import PAUSED
+from activities.api.steps import payloads
+from activities.api.steps.payloads import FINISHED, RemovalOutcome
+from activities.api.temporal import retries
 from activities.clients.errors import ClusterError, Conflict, OpenBaoError
 from activities.engine.errors import StepObsolete
 from activities.engine.steps import steps_of

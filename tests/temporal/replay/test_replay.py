@@ -13,7 +13,7 @@ from temporalio.contrib.pydantic import pydantic_data_converter
 from temporalio.worker import Replayer
 
 from tests.support.flows.flow import Flow
-from tests.support.flows.lockouts import lockout_run
+from tests.support.flows.revoke_requests import revoke_run
 from tests.support.flows.server import WORKFLOWS, Serve
 from tests.support.flows.world import FakeWorld, Stop, waiting
 from tests.support.sandbox import sandbox
@@ -58,8 +58,8 @@ async def test_every_run_of_a_scenario_replays_and_is_understood_by_explain(cloc
 
 
 @pytest.mark.row("T06")
-async def test_run_of_a_lockout_replays(clock_env):
-    await replay(await lockout_run(clock_env.client))
+async def test_run_of_revoke_replays(clock_env):
+    await replay(await revoke_run(clock_env.client))
 
 
 @pytest.mark.row("T06")

@@ -4,7 +4,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from activities.lockout import contract
+from activities.revoke import contract
 from tests.support.waiting import until
 from tests.support.watcher.objects import ref
 from watcher.queue.signals import TemporalSignaller
@@ -12,11 +12,13 @@ from worker.cli.cluster.orders import Order, OrderList
 from worker.cli.doctor.temporal import check_order_workflows
 
 
-async def test_the_run_of_a_lockout_is_not_reported_as_a_run_without_an_order(temporal_env):
+async def test_the_run_of_revoke_is_not_reported_as_a_run_without_an_order(temporal_env):
     client = temporal_env.client
     queue = "doctor-queue"
     lease = {"namespace": "openstack", "name": "lockout"}
-    lockout = await client.start_workflow(contract.WORKFLOW, lease, id="Lockout:openstack/lockout", task_queue=queue)
+    revoke_request = await client.start_workflow(
+        contract.WORKFLOW, lease, id="Lockout:openstack/lockout", task_queue=queue
+    )
     orphan = ref("doctor", "orphan")
     await TemporalSignaller(client, queue).send_signal(orphan, "team-a")
     await until(lambda: client.count_workflows(f'TaskQueue = "{queue}"'), lambda listed: listed.count == 2)
@@ -26,7 +28,7 @@ async def test_the_run_of_a_lockout_is_not_reported_as_a_run_without_an_order(te
     assert [check.text for check in checks] == [
         f"workflow {orphan.workflow_id} is running, but its order does not exist"
     ]
-    await lockout.terminate()
+    await revoke_request.terminate()
     await client.get_workflow_handle(orphan.workflow_id).terminate()
 
 

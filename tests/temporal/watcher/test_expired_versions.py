@@ -5,7 +5,7 @@ from temporalio.api.enums.v1 import EventType
 from temporalio.client import Client, WorkflowExecutionStatus
 from temporalio.testing import WorkflowEnvironment
 
-from activities.api.order import OrderRef
+from activities.api.orders.identity import OrderRef
 from tests.support.fakes.scripted_apiserver import Watching, ended, gone, refusal, saying, serving
 from tests.support.registry import REGISTRY
 from tests.support.waiting import until

@@ -5,7 +5,7 @@ from temporalio.client import WorkflowExecutionStatus
 from temporalio.service import RPCError
 from temporalio.testing import WorkflowEnvironment
 
-from activities.api.order import OrderRef
+from activities.api.orders.identity import OrderRef
 from tests.support.fakes.scripted_apiserver import serving
 from tests.support.registry import REGISTRY
 from tests.support.waiting import until

@@ -12,8 +12,8 @@ from temporalio.contrib.pydantic import pydantic_data_converter
 from temporalio.service import RPCError
 from temporalio.testing import WorkflowEnvironment
 
-from activities.api import search
-from activities.api.order import OrderRef
+from activities.api.orders.identity import OrderRef
+from activities.api.temporal import search
 from tests.support.flows.server import serving
 from tests.support.flows.world import FakeWorld
 from tests.support.waiting import until

@@ -13,7 +13,7 @@ from temporalio.client import WorkflowExecutionStatus
 from temporalio.common import SearchAttributePair, TypedSearchAttributes
 from temporalio.worker import UnsandboxedWorkflowRunner, Worker
 
-from activities.api import search
+from activities.api.temporal import search
 from tests.support.fakes.scripted_apiserver import serving
 from tests.support.registry import REGISTRY
 from tests.support.temporal import dev_server
@@ -21,7 +21,8 @@ from tests.support.waiting import until
 from tests.support.watcher.objects import order, ref
 from tests.support.watcher.running import running
 from watcher.engine import Engine
-from watcher.queue import recovery, signals
+from watcher.periodic import recovery
+from watcher.queue import signals
 from watcher.queue.signals import TemporalSignaller
 from worker.cli.doctor import temporal as doctor
 from worker.cli.explain.runs import run_of
@@ -83,7 +84,7 @@ async def test_stuck_runs_are_named_and_restarted_and_other_runs_are_left_alone(
     monkeypatch.setattr(recovery, "STUCK_SECONDS", 0.2)
     queue, signaller = "stuck", TemporalSignaller(client, "stuck")
     updated, unknown, healthy = (ref(name, "stuck") for name in ("updated", "unknown", "healthy"))
-    lockout_id = "Lockout:openstack/lockout"
+    revoke_workflow_id = "Lockout:openstack/lockout"
     async with worker(client, queue, Before):
         handle = await start(client, queue, "KeystoneProject", updated.workflow_id)
         await handle.execute_update("resync_now")
@@ -91,20 +92,20 @@ async def test_stuck_runs_are_named_and_restarted_and_other_runs_are_left_alone(
     async with worker(client, queue, After):
         await handle.signal("changed")
         broken = [handle, await start(client, queue, "OfALaterRelease", unknown.workflow_id)]
-        lockout = await start(client, queue, "Lockout", lockout_id, of_order=False)
+        revoke_request = await start(client, queue, "Lockout", revoke_workflow_id, of_order=False)
         others = [
             await start(client, queue, "KeystoneProject", healthy.workflow_id),
             await start(client, queue, "Foreign", "Foreign:stuck/foreign", of_order=False),
         ]
         await until(signaller.stuck_runs, lambda found: len(found) == 3)
         (check,) = await doctor.check_stuck_workflows(client, queue)
-        assert all(name in check.text for name in (updated.workflow_id, unknown.workflow_id, lockout_id))
+        assert all(name in check.text for name in (updated.workflow_id, unknown.workflow_id, revoke_workflow_id))
         assert [(await run_of(client, each.workflow_id)).stuck for each in (updated, healthy)] == [True, False]
 
         async with serving() as (server, cluster):
             server.objects = [order(each.name, "stuck") for each in (updated, unknown, healthy)]
             async with running(Engine(cluster, signaller, "c5c3-clusters", REGISTRY)):
-                await until(lockout.describe, lambda run: run.status == WorkflowExecutionStatus.TERMINATED)
+                await until(revoke_request.describe, lambda run: run.status == WorkflowExecutionStatus.TERMINATED)
                 for each in broken:
                     await until(each.describe, lambda run, first=each.first_execution_run_id: run.run_id != first)
                     await client.get_workflow_handle(each.id).execute_update("resync_now")

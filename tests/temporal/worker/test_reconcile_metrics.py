@@ -12,8 +12,9 @@ from temporalio.exceptions import ApplicationError
 from temporalio.testing import WorkflowEnvironment
 from temporalio.worker import Replayer
 
-from activities.api.order import OrderRef
-from activities.api.payloads import (
+from activities.api.orders.identity import OrderRef
+from activities.api.orders.verdict import Outcome, Verdict
+from activities.api.steps.payloads import (
     AdmissionResult,
     InspectionInput,
     InspectionResult,
@@ -22,7 +23,6 @@ from activities.api.payloads import (
     PollInput,
     StatusPatch,
 )
-from activities.api.verdict import Outcome, Verdict
 from tests.support.flows.world import unchanged
 from tests.support.sandbox import sandbox
 from tests.support.telemetry import Told

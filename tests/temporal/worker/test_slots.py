@@ -16,8 +16,8 @@ from temporalio.common import Priority
 from temporalio.runtime import Runtime, TelemetryConfig
 from temporalio.testing import WorkflowEnvironment
 
-from activities.api.kinds import KEYSTONE_PROJECT
-from activities.api.payloads import FINISHING
+from activities.api.kubernetes.kinds import KEYSTONE_PROJECT
+from activities.api.steps.payloads import FINISHING
 from activities.clients import slots
 from activities.clients.errors import ClusterError, OpenBaoError
 from activities.clients.openbao.sessions import OpenBao

@@ -10,9 +10,9 @@ import pytest_asyncio
 from temporalio.testing import WorkflowEnvironment
 from temporalio.worker import UnsandboxedWorkflowRunner
 
-from activities.api.controlplane import PAUSED
-from activities.api.decision import Write, WriteOperation
-from activities.api.kinds import KORC_PROJECT
+from activities.api.kubernetes.kinds import KORC_PROJECT
+from activities.api.planes.controlplane import PAUSED
+from activities.api.steps.decision import Write, WriteOperation
 from activities.clients.errors import ClusterError, OpenBaoError
 from tests.bench import history
 from tests.support.flows import server

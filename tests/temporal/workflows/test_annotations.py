@@ -2,8 +2,8 @@
 
 import pytest
 
-from activities.api.payloads import StepInput
-from activities.api.verdict import Outcome
+from activities.api.orders.verdict import Outcome
+from activities.api.steps.payloads import StepInput
 from activities.clients.errors import ClusterError
 from activities.engine.errors import as_application_errors
 from tests.support.flows.annotations import RESYNC, reconciled

@@ -8,8 +8,8 @@ from collections.abc import Callable
 import pytest
 from temporalio.service import RPCError
 
-from activities.api.controlplane import PAUSED
-from activities.api.payloads import FINISHED
+from activities.api.planes.controlplane import PAUSED
+from activities.api.steps.payloads import FINISHED
 from activities.clients.errors import ClusterError, Conflict
 from tests.support.flows.flow import Flow
 from tests.support.flows.server import Serve

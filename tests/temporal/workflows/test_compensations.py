@@ -3,8 +3,8 @@
 import pytest
 from temporalio.contrib.pydantic import pydantic_data_converter
 
-from activities.api.kinds import CONTROL_PLANE
-from activities.api.payloads import RemovalOutcome, StepInput
+from activities.api.kubernetes.kinds import CONTROL_PLANE
+from activities.api.steps.payloads import RemovalOutcome, StepInput
 from activities.clients.errors import OpenBaoError
 from activities.engine.steps import compensations_of
 from activities.kinds.mariadbdatabase.kind import KIND

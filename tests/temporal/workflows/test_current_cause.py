@@ -2,10 +2,10 @@
 
 import pytest
 
-from activities.api import search
-from activities.api.kinds import KEYSTONE_PROJECT
-from activities.api.payloads import RemovalOutcome
-from activities.api.verdict import not_ready
+from activities.api.kubernetes.kinds import KEYSTONE_PROJECT
+from activities.api.orders.verdict import not_ready
+from activities.api.steps.payloads import RemovalOutcome
+from activities.api.temporal import search
 from activities.clients.errors import ClusterError
 from activities.keystone import membership
 from activities.kinds.keystoneproject import reasons

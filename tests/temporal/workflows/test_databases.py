@@ -4,8 +4,8 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from activities.api import retries
-from activities.api.payloads import FINISHED
+from activities.api.steps.payloads import FINISHED
+from activities.api.temporal import retries
 from activities.clients.errors import ClusterError, OpenBaoError
 from activities.kinds.mariadbdatabase import reasons
 from tests.support.flows.databases import DatabaseWorld, delivered, there, waits

@@ -3,9 +3,9 @@
 from datetime import UTC, datetime, timedelta
 from typing import override
 
-from activities.api.payloads import StepInput
-from activities.api.times import rfc3339
-from activities.api.verdict import Outcome
+from activities.api.orders.verdict import Outcome
+from activities.api.steps.payloads import StepInput
+from activities.api.text.times import rfc3339
 from activities.workloads import replacements
 from activities.workloads.replacements import EvictionResult, Progress
 from tests.support.flows.databases import DatabaseWorld, FakeDatabase, delivered

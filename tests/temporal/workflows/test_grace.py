@@ -4,7 +4,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from activities.api import search
+from activities.api.temporal import search
 from activities.clients.errors import ClusterError, OpenBaoError
 from activities.kinds.mariadbdatabase import reasons
 from tests.support.flows.databases import DatabaseWorld, there, waits

@@ -1,6 +1,6 @@
 """A resync is followed by the kind's inspection, and counts as handled once that has its answer."""
 
-from activities.api.payloads import InspectionInput, InspectionResult
+from activities.api.steps.payloads import InspectionInput, InspectionResult
 from tests.support.flows.annotations import RESYNC, reconciled
 from tests.support.flows.server import Serve
 from tests.support.flows.tenants import CredentialWorld

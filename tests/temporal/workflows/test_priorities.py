@@ -2,7 +2,7 @@
 
 import pytest
 
-from activities.api.payloads import FINISHING
+from activities.api.steps.payloads import FINISHING
 from tests.support.flows.databases import DatabaseWorld
 from tests.support.flows.services import ACCOUNT_WITH_CREDENTIAL, ServiceWorld
 from tests.support.flows.tenants import CredentialWorld, PlaneWorld, UserWorld, VhostWorld

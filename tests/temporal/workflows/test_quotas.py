@@ -2,8 +2,8 @@
 
 from datetime import UTC, datetime, timedelta
 
-from activities.api.payloads import RemovalOutcome
-from activities.api.verdict import Verdict, not_ready
+from activities.api.orders.verdict import Verdict, not_ready
+from activities.api.steps.payloads import RemovalOutcome
 from activities.clients.errors import ClusterError
 from tests.support.flows.annotations import RESYNC, reconciled
 from tests.support.flows.tenants import QuotaWorld

@@ -4,11 +4,12 @@ import re
 
 import pytest
 
-from activities.api import payloads, search
-from activities.api.controlplane import PAUSED
-from activities.api.decision import Decision
-from activities.api.payloads import StepInput
-from activities.api.verdict import Outcome, Verdict
+from activities.api.orders.verdict import Outcome, Verdict
+from activities.api.planes.controlplane import PAUSED
+from activities.api.steps import payloads
+from activities.api.steps.decision import Decision
+from activities.api.steps.payloads import StepInput
+from activities.api.temporal import search
 from activities.clients.errors import ClusterError
 from activities.kinds.keystoneproject import reasons
 from activities.kinds.keystoneproject.kind import KIND

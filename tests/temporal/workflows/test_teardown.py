@@ -9,11 +9,12 @@ from types import SimpleNamespace
 import pytest
 from temporalio.api.enums.v1 import EventType
 
-from activities.api import payloads, search
-from activities.api.controlplane import PAUSED
-from activities.api.kinds import KEYSTONE_PROJECT
-from activities.api.payloads import FINISHED, RemovalOutcome, StepInput
-from activities.api.verdict import Outcome, Verdict
+from activities.api.kubernetes.kinds import KEYSTONE_PROJECT
+from activities.api.orders.verdict import Outcome, Verdict
+from activities.api.planes.controlplane import PAUSED
+from activities.api.steps import payloads
+from activities.api.steps.payloads import FINISHED, RemovalOutcome, StepInput
+from activities.api.temporal import search
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster
 from activities.engine import guard as pens

@@ -5,7 +5,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 from temporalio.client import WorkflowUpdateFailedError
 
-from activities.api.replies import Rotated
+from activities.api.temporal.replies import Rotated
 from activities.engine.context import StepOptions
 from activities.kinds.credentialrotation.decide import false_verdict
 from tests.support.flows.flow import Flow

@@ -6,12 +6,12 @@ from datetime import UTC, datetime, timedelta
 import pytest
 from temporalio.exceptions import ApplicationError
 
-from activities.api import retries
-from activities.api.decision import Decision, Observed
-from activities.api.kinds import CONTROL_PLANE
+from activities.api.kubernetes.kinds import CONTROL_PLANE
+from activities.api.specs.keystoneproject import KeystoneProjectSpec
+from activities.api.steps.decision import Decision, Observed
+from activities.api.temporal import retries
 from activities.clients.errors import ClusterError, Conflict
 from activities.kinds.keystoneproject.decide import decide
-from activities.kinds.keystoneproject.spec import KeystoneProjectSpec
 from tests.support import things
 from tests.support.flows.flow import Flow
 from tests.support.flows.server import Serve

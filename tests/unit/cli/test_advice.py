@@ -4,10 +4,10 @@ from types import SimpleNamespace
 
 import pytest
 
-from activities.api.controlplane import ControlPlane
-from activities.api.gates import ORDER_RETURNED, check_namespace_assigned
-from activities.api.order import OrderRef
-from activities.api.requests import ROTATE
+from activities.api.orders.gates import ORDER_RETURNED, check_namespace_assigned
+from activities.api.orders.identity import OrderRef
+from activities.api.orders.requests import ROTATE
+from activities.api.planes.controlplane import ControlPlane
 from worker.cli.arguments import OrderName, Selection, WaitGoal
 from worker.cli.cluster import orders
 from worker.cli.cluster.clients import CliClients, settings

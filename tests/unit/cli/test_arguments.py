@@ -296,7 +296,8 @@ def test_list_and_wait_import_neither_temporal_nor_the_workflows(tmp_path: Path)
         for words in ("list", "wait ksproj a/b", "wait ksuser --all -n a"):
             with contextlib.suppress(SystemExit):
                 main(words.split(), prog_name="c5c3-orders")
-        print({"temporalio", "activities.api.declaration", "hvac", "openstack", "keystoneauth1"} & set(sys.modules))
+        slow = {"temporalio", "activities.api.orders.declaration", "hvac", "openstack", "keystoneauth1"}
+        print(slow & set(sys.modules))
     """
     (tmp_path / "config").write_text(
         "{current-context: c, contexts: [{name: c, context: {cluster: c, user: u}}],"

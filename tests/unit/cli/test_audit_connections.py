@@ -7,10 +7,10 @@ from pathlib import Path
 import pytest
 from hvac.exceptions import Forbidden, VaultDown
 
-from activities.api.controlplane import ControlPlane
-from activities.api.kinds import MARIADB
+from activities.api.kubernetes.kinds import MARIADB
+from activities.api.planes.controlplane import ControlPlane
 from activities.clients.errors import ClusterError
-from activities.delivery.database_engine import InvalidSetup, build_database_tenant
+from activities.mariadb.database_engine import InvalidSetup, build_database_tenant
 from deploy.openbao.__main__ import parse
 from worker.cli.audit import connections
 

@@ -4,8 +4,8 @@ from unittest import mock
 
 import pytest
 
-from activities.api import kinds
-from activities.api.openbao import ENGINE
+from activities.api.kubernetes import kinds
+from activities.api.planes.openbao import ENGINE
 from activities.clients.errors import ClusterError
 from tests.support.fakes.apiserver import FakeApiServer
 from tests.support.fakes.keystone import FakeKeystone

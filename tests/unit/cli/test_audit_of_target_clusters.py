@@ -4,9 +4,9 @@ from types import SimpleNamespace
 
 import pytest
 
-from activities.api import kinds
-from activities.api.openbao import ENGINE
-from activities.api.order import OrderRef
+from activities.api.kubernetes import kinds
+from activities.api.orders.identity import OrderRef
+from activities.api.planes.openbao import ENGINE
 from activities.kinds.mariadbdatabase.manifests import role_name
 from tests.support.registry import REGISTRY
 from tests.support.stories.audited import AuditedTenant

@@ -13,8 +13,8 @@ import yaml
 from click.shell_completion import ShellComplete
 from click.testing import CliRunner
 
-from activities.api.naming import WATCHER_LEASE, ownership_labels
-from activities.api.order import OrderRef
+from activities.api.children.naming import WATCHER_LEASE, ownership_labels
+from activities.api.orders.identity import OrderRef
 from activities.clients.errors import ClusterError
 from tests.support.command_line import closed_port
 from tests.support.fakes.static_apiserver import serving

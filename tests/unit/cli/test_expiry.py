@@ -9,9 +9,9 @@ from unittest.mock import AsyncMock
 import pytest
 from rich.console import Console
 
-from activities.api.kinds import LEASE
-from activities.api.lockout import Lockout
-from activities.api.order import OrderRef
+from activities.api.kubernetes.kinds import LEASE
+from activities.api.orders.identity import OrderRef
+from activities.api.revoke.request import RevokeRequest
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Object
 from tests.support.command_line import given_options
@@ -77,11 +77,11 @@ async def test_doctor_skips_a_frozen_order_only_if_its_own_namespace_is_revoked(
 ) -> None:
     management = FakeApiServer()
     request = {"plane_namespace": "openstack", "namespace": "team-a", "since": START, "requested": START, **place}
-    await management.create(LEASE, Lockout(**request).lease())
+    await management.create(LEASE, RevokeRequest(**request).lease())
     assert bool(await warnings(management, expiring_in(HOUR, FROZEN))) == is_reported
 
 
-async def test_doctor_warns_even_if_it_may_not_list_the_lockouts() -> None:
+async def test_doctor_warns_even_if_it_may_not_list_revokes() -> None:
     management = SimpleNamespace(list=AsyncMock(side_effect=ClusterError("listing Leases", 403, "Forbidden", "")))
     assert await warnings(management, expiring_in(HOUR, FROZEN))
 

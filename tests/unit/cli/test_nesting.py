@@ -6,8 +6,8 @@ import pytest
 import yaml
 from click.testing import CliRunner
 
-from activities.api.controlplane import ControlPlane
-from activities.api.documents import LimitedDecoder, LimitedLoader
+from activities.api.planes.controlplane import ControlPlane
+from activities.api.text.documents import LimitedDecoder, LimitedLoader
 from activities.clients.kube import kubeconfig
 from activities.kinds.controlplane import logins
 from worker.cli.__main__ import main

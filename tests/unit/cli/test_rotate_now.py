@@ -6,7 +6,7 @@ from unittest import mock
 
 import pytest
 
-from activities.api.kinds import KORC_APPLICATION_CREDENTIAL
+from activities.api.kubernetes.kinds import KORC_APPLICATION_CREDENTIAL
 from tests.support.registry import REGISTRY
 from tests.support.stories.first_order import lose
 from tests.support.stories.leaks import rotate_now

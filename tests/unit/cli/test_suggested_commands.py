@@ -7,14 +7,14 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from activities.api.controlplane import ControlPlane
-from activities.api.kinds import CONTROL_PLANE, KEYSTONE_USER, KORC_PROJECT, SECRET
-from activities.api.order import OrderRef
-from activities.api.ownership import describe_foreign_child
+from activities.api.children.ownership import describe_foreign_child
+from activities.api.kubernetes.kinds import CONTROL_PLANE, KEYSTONE_USER, KORC_PROJECT, SECRET
+from activities.api.orders.identity import OrderRef
+from activities.api.planes.controlplane import ControlPlane
+from activities.api.specs.keystoneservice import KeystoneServiceSpec
 from activities.clients.errors import ClusterError, NotServed
 from activities.keystone import messages
 from activities.kinds.controlplane import decide
-from activities.kinds.keystoneservice.spec import KeystoneServiceSpec
 from tests.support.command_line import given_options
 from worker.cli import consumers
 from worker.cli.cluster import assignments

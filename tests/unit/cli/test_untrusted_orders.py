@@ -7,10 +7,10 @@ from copy import deepcopy
 import pytest
 from click.testing import CliRunner
 
-from activities.api.plane_spec import describe_quotas
-from activities.api.requests import ROTATE
+from activities.api.orders.requests import ROTATE
+from activities.api.planes.plane_spec import describe_quotas
+from activities.api.specs.on_targets import SPECS
 from activities.api.validation.objects import STATUS, well_formed_status
-from activities.api.validation.on_targets import SPECS
 from activities.kinds.registry import ORDER_KINDS
 from tests.support.fakes.static_apiserver import serving
 from worker.cli import credentials

@@ -13,10 +13,10 @@ import pytest
 from click.testing import CliRunner
 from rich.console import Console
 
-from activities.api.kinds import EXTERNAL_SECRET, KEYSTONE_PROJECT, KORC_PROJECT, LEASE, SECRET
-from activities.api.naming import order_from_labels, ownership_labels
-from activities.api.order import OrderRef
-from activities.api.rotation import credential_of
+from activities.api.children.naming import order_from_labels, ownership_labels
+from activities.api.kubernetes.kinds import EXTERNAL_SECRET, KEYSTONE_PROJECT, KORC_PROJECT, LEASE, SECRET
+from activities.api.orders.identity import OrderRef
+from activities.api.orders.rotation import credential_of
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Object
 from activities.clients.kube.clusters import BadKubeconfig

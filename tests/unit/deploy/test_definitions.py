@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 import yaml
 
-from activities.api.kinds import CONTROL_PLANE
+from activities.api.kubernetes.kinds import CONTROL_PLANE
 from activities.clients.kube.cluster import Object
 from deploy.local.parts.crds import load
 from tests.support.admission.corpus import Case, all_cases

@@ -6,7 +6,7 @@ import subprocess
 import pytest
 import yaml
 
-from activities.api.references import name_at
+from activities.api.orders.references import name_at
 from deploy.local import kube
 from tests import ROOT
 from tests.support.deploy import recipes

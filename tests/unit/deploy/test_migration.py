@@ -7,7 +7,7 @@ import subprocess
 import pytest
 import yaml
 
-from activities.api.naming import claim_name
+from activities.api.children.naming import claim_name
 from tests import ROOT
 from tests.support.deploy.helm import DEPLOY, PRODUCT, named, notes, variables
 from tests.support.pages import blocks

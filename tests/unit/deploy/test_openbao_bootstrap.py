@@ -12,8 +12,8 @@ import hvac
 import pytest
 import requests
 
-from activities.delivery.database_engine import DatabaseTenant
 from activities.kinds.mariadbdatabase import sql
+from activities.mariadb.database_engine import DatabaseTenant
 from deploy.local.part import Stack
 from deploy.local.parts import openbao as part
 from deploy.local.ports import is_free

@@ -7,8 +7,8 @@ from urllib.parse import parse_qsl
 
 import pytest
 
-from activities.api.openbao import tenant_store
-from activities.delivery.database_engine import DatabaseTenant, InvalidSetup
+from activities.api.planes.openbao import tenant_store
+from activities.mariadb.database_engine import DatabaseTenant, InvalidSetup
 from deploy.openbao import layout
 from deploy.openbao.__main__ import STEPS, main
 from deploy.openbao.bootstrap import Connection, Reviewer

@@ -3,7 +3,7 @@
 import json
 import re
 
-from activities.lockout import contract
+from activities.revoke import contract
 from tests.support.deploy.telemetry_files import DASHBOARD, RUNBOOK, alerts, dashboard, documented, named_in
 from tests.support.registry import REGISTRY, with_planes
 from watcher.index.statistics import reasons_of

@@ -10,8 +10,8 @@ from tests import ROOT
 READ_BACK_FROM_A_STATUS = {
     "delivery/backup.py": ["has the current credential, which has no backup yet."],
     "delivery/secret.py": ["If the policy requires a label, add it to spec.secret.labels"],
-    "keystone/findings.py": ["Keystone refuses the plane's admin"],
-    "keystone/logins/login.py": [
+    "keystone/lookups/findings.py": ["Keystone refuses the plane's admin"],
+    "keystone/logins/rejected_passwords.py": [
         "The user may be locked out for a while, have no role on the project, or have another password."
     ],
     "kinds/mariadbdatabase/delivery.py": ["Connections of the revoked logins may stay open"],

@@ -2,7 +2,7 @@
 
 import pytest
 
-from activities.api.kinds import KEYSTONE_ROLE_ASSIGNMENT, KORC_USER
+from activities.api.kubernetes.kinds import KEYSTONE_ROLE_ASSIGNMENT, KORC_USER
 from tests.support import clock
 from tests.support.fakes.rules import V2_6, VERSIONS
 from tests.support.stories.story import ready

@@ -5,7 +5,7 @@ from unittest import mock
 
 import pytest
 
-from activities.api.kinds import KORC_APPLICATION_CREDENTIAL, KORC_PROJECT, KORC_USER
+from activities.api.kubernetes.kinds import KORC_APPLICATION_CREDENTIAL, KORC_PROJECT, KORC_USER
 from activities.clients.errors import ClusterError, Conflict
 from tests.support.fakes.keystone import SOMEBODY
 from tests.support.fakes.rules import VERSIONS
@@ -120,7 +120,7 @@ async def test_backup_of_a_revoked_namespace_disables_a_user_that_was_enabled_si
     await story.lose_and_restore(story.all_refs(), status=status)
     await story.after_restore()
     assert (await story.after_restore()).changes == RepairCounts()
-    for _ in range(2):  # the lockout reads the user, and then wakes K-ORC
+    for _ in range(2):  # the revoke request reads the user, and then wakes K-ORC
         await story.revocations.turn()
         await story.korc.turn()
     await story.turns(4)

@@ -7,9 +7,9 @@ from random import Random
 import pytest
 from temporalio.exceptions import ApplicationError
 
-from activities.api.controlplane import PAUSED
-from activities.api.kinds import KEYSTONE_PROJECT, LEASE
-from activities.api.lockout import LABELS, AccessEntry, LockoutPhase, LockoutReport
+from activities.api.kubernetes.kinds import KEYSTONE_PROJECT, LEASE
+from activities.api.planes.controlplane import PAUSED
+from activities.api.revoke.request import LABELS, AccessEntry, RevokePhase, RevokeReport
 from activities.clients.errors import ClusterError
 from tests.support.arbitrary_json import distorted
 from tests.support.stories import revoke_command
@@ -48,15 +48,15 @@ async def revoke(story, act):
     """Revokes the team on the target cluster. `act` runs between the passes."""
     await revoke_command.command(story, cluster="edge-1")
     for _ in range(30):
-        lockout = await revoke_command.one_pass(story)
-        assert not lockout.report.trouble
+        revoke_request = await revoke_command.one_pass(story)
+        assert not revoke_request.report.trouble
         (lease,) = (await story.admin.list(LEASE, story.plane, labels=LABELS))["items"]
         assert len("".join(lease["metadata"]["annotations"].values()).encode()) < MOST_ANNOTATION_BYTES - 45_000
-        if lockout.phase is LockoutPhase.TAKEN:
-            return lockout.report
+        if revoke_request.phase is RevokePhase.TAKEN:
+            return revoke_request.report
         await act()
         await story.turns(1, 8)
-    raise AssertionError(lockout.report)
+    raise AssertionError(revoke_request.report)
 
 
 @pytest.mark.parametrize("seed", range(8))
@@ -98,9 +98,9 @@ async def test_many_orders_with_long_values_fit_on_the_lease_of_a_revocation(sto
             server.objects[KEYSTONE_PROJECT.plural, ref.namespace, ref.name] = {**original, "metadata": meta}
 
     await revoke_command.command(story, cluster="edge-1")
-    lockout = await revoke_command.one_pass(story)
-    assert not lockout.report.trouble
-    assert lockout.report.accesses[0].what != "the order"
+    revoke_request = await revoke_command.one_pass(story)
+    assert not revoke_request.report.trouble
+    assert revoke_request.report.accesses[0].what != "the order"
     (lease,) = (await story.admin.list(LEASE, story.plane, labels=LABELS))["items"]
     assert len(json.dumps(lease["metadata"]["annotations"])) < MOST_ANNOTATION_BYTES - 45_000
 
@@ -134,6 +134,6 @@ def test_report_stays_small_although_json_escapes_every_character_of_its_message
     entries = [
         AccessEntry(order=f"KeystoneUser u{number}", what="the order", message="\x01" * 500) for number in range(200)
     ]
-    report = LockoutReport(requested=NOW, entered=NOW, phase=LockoutPhase.RESTORING).listing(entries)
+    report = RevokeReport(requested=NOW, entered=NOW, phase=RevokePhase.RESTORING).listing(entries)
     assert len(report.text) < 100 * 1024
     assert len(report.accesses) + report.omitted == 200

@@ -3,13 +3,13 @@
 from base64 import b64encode
 from datetime import UTC, datetime
 
-from activities.api import kinds
-from activities.api.lockout import PROJECTS, Lockout
-from activities.api.naming import ownership_labels
-from activities.api.order import OrderRef
+from activities.api.children.naming import ownership_labels
+from activities.api.kubernetes import kinds
+from activities.api.orders.identity import OrderRef
+from activities.api.revoke.request import PROJECTS, RevokeRequest
 from activities.clients.errors import ClusterError
 from activities.clients.kube.clusters import REGISTRATION_LABEL, UnregisteredCluster
-from activities.keystone import findings
+from activities.keystone.lookups import findings
 from tests.support.fakes.keystone import DOMAIN
 from tests.support.stories.audited import AuditedTenant
 from tests.support.stories.known import in_memory
@@ -292,8 +292,8 @@ async def test_an_order_keeps_its_children_when_its_cluster_is_renamed(story):
 @story_test
 async def test_in_a_revoked_namespace_only_live_access_is_reported(story):
     now = datetime.now(UTC)
-    lockout = Lockout(plane_namespace=story.plane, namespace=story.tenant, since=now, requested=now)
-    await story.admin.create(kinds.LEASE, lockout.lease())
+    revoke_request = RevokeRequest(plane_namespace=story.plane, namespace=story.tenant, since=now, requested=now)
+    await story.admin.create(kinds.LEASE, revoke_request.lease())
     service = story.service.workflow_id
     live = [*ids(story, "credential", "role"), service, service, *ids(story, "user")]
     assert await story.problems() == [(Problem.NOT_REVOKED, order) for order in live]
@@ -307,7 +307,7 @@ async def test_in_a_revoked_namespace_only_live_access_is_reported(story):
     found = await story.audit(resync=True)
     assert (found.clean, found.resynced) == (True, ())
 
-    with_projects = lockout.model_copy(update={"disable_projects": True}).lease()
+    with_projects = revoke_request.model_copy(update={"disable_projects": True}).lease()
     await story.admin.patch(kinds.LEASE, story.plane, with_projects["metadata"]["name"], with_projects)
     assert await story.problems() == [(Problem.NOT_REVOKED, order) for order in (*ids(story, "project"), service)]
     for name in ("one-project", "billing"):
@@ -374,7 +374,7 @@ async def test_existing_project_is_compared_by_name_and_domain_and_its_members_a
 
     now = datetime.now(UTC)
     for home, problems in ((story.tenant, 2), (story.plane, 1)):  # a tenant's own Lease does not count
-        lease = Lockout(plane_namespace=home, namespace="maker", since=now, requested=now).lease()
+        lease = RevokeRequest(plane_namespace=home, namespace="maker", since=now, requested=now).lease()
         lease["metadata"]["annotations"][PROJECTS] = f"KeystoneProject/books/{project}"
         await story.admin.create(kinds.LEASE, lease)
         assert len(await story.problems()) == problems

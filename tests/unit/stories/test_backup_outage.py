@@ -2,7 +2,7 @@
 
 import asyncio
 
-from activities.api.kinds import SECRET
+from activities.api.kubernetes.kinds import SECRET
 from tests.support.stories.known import in_memory
 from tests.support.stories.leaks import live, rotate_now
 from tests.support.stories.story import ready

@@ -3,7 +3,7 @@
 import pytest
 import yaml
 
-from activities.api.kinds import PUSH_SECRET, SECRET, SECRET_STORE
+from activities.api.kubernetes.kinds import PUSH_SECRET, SECRET, SECRET_STORE
 from tests.support.fakes.routing_korc import AUTHORITY
 from tests.support.stories.planes import plane_test
 from tests.support.stories.story import ready

@@ -3,9 +3,9 @@
 import pytest
 from temporalio import activity
 
-from activities.api.kinds import SECRET
+from activities.api.kubernetes.kinds import SECRET
 from activities.clients.errors import ClusterError
-from tests.support.stories.lockouts import LockedOut
+from tests.support.stories.revoke_requests import Revoked
 from tests.support.stories.tenants import story_test
 
 
@@ -45,5 +45,5 @@ async def test_denied_secret_does_not_keep_the_credential_of_a_deleted_order(sto
 async def test_denied_secret_does_not_delay_revoke(story):
     await order_service(story)
     deny_secrets(story, "GET", "DELETE", "PATCH")
-    assert all(access.done for access in await LockedOut(story).take())
+    assert all(access.done for access in await Revoked(story).take())
     assert not story.logins()

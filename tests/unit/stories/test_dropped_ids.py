@@ -4,14 +4,14 @@ from copy import deepcopy
 
 import pytest
 
-from activities.keystone import adoption
+from activities.keystone.children import adoption
 from tests.support.fakes.keystone import SOMEBODY
 from tests.support.fakes.rules import V3, VERSIONS
 from tests.support.stories import left_out
 from tests.support.stories.entries import Entries, endpoints
 from tests.support.stories.known import in_memory
 from tests.support.stories.leaks import rotate_now
-from tests.support.stories.lockouts import LockedOut
+from tests.support.stories.revoke_requests import Revoked
 from tests.support.stories.sample_orders import service, user
 from tests.support.stories.story import Story, ready
 from tests.support.stories.tenants import story_test
@@ -139,7 +139,7 @@ async def test_user_that_takes_the_name_during_the_404s_is_not_adopted(story):
 @story_test
 async def test_revoke_that_begins_with_the_404s_disables_the_user_and_not_its_later_namesake(story):
     own = await drop_id_in_a_rotation(story, 0)
-    revocation = LockedOut(story)
+    revocation = Revoked(story)
     await revocation.take(4)
     story.keystone.rows[own].fields["name"] = "renamed"
     story.keystone.add("User", "one-user", maker=SOMEBODY)

@@ -5,9 +5,9 @@ from typing import NamedTuple
 
 import pytest
 
-from activities.api.kinds import KORC_PROJECT, KORC_SERVICE, KORC_USER, LEASE, SECRET, Kind
-from activities.keystone.adoption import KEYSTONE_ID
-from activities.keystone.updates import ORDERED_NAME
+from activities.api.kubernetes.kinds import KORC_PROJECT, KORC_SERVICE, KORC_USER, LEASE, SECRET, Kind
+from activities.keystone.children.adoption import KEYSTONE_ID
+from activities.keystone.children.updates import ORDERED_NAME
 from tests.support.fakes.keystone import INSTALLATION
 from tests.support.registry import REGISTRY
 from tests.support.stories.entries import endpoints

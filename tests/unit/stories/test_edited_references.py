@@ -4,8 +4,8 @@ from copy import deepcopy
 
 import pytest
 
-from activities.api.naming import ownership_labels
-from activities.api.verdict import WAIT_SECONDS
+from activities.api.children.naming import ownership_labels
+from activities.api.orders.verdict import WAIT_SECONDS
 from tests.support.stories import targets
 from tests.support.stories.edge_team import (
     ANN,
@@ -21,7 +21,7 @@ from tests.support.stories.edge_team import (
     pair,
     team_test,
 )
-from tests.support.stories.lockouts import LockedOut
+from tests.support.stories.revoke_requests import Revoked
 from tests.support.stories.tenants import reported
 from tests.support.tenants import prefix
 
@@ -107,7 +107,7 @@ async def test_revoke_ends_the_access_of_edited_orders(story):
     edits = [EDITS[name] for name in ("user to group", "group to user", "credential's missing user and project")]
     for ref, change, _ in edits:
         await story.change(ref, "edited", change)
-    assert all(access.done for access in await LockedOut(story, "edge-1").take())
+    assert all(access.done for access in await Revoked(story, "edge-1").take())
     assert not [id_ for ref, _, _ in edits for id_ in story.made_by(ref)]
 
 

@@ -4,8 +4,8 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from activities.api.kinds import SECRET
-from activities.api.order import OrderRef
+from activities.api.kubernetes.kinds import SECRET
+from activities.api.orders.identity import OrderRef
 from activities.delivery.expiry import Expiry, expiry_of
 from tests.support.registry import REGISTRY
 from tests.support.stories.rotation import KINDS, account, generation, holder, logs_in, rotate

@@ -4,9 +4,9 @@ import logging
 
 import pytest
 
-from activities.api.kinds import NAMESPACE
-from activities.api.verdict import Outcome
-from activities.keystone.revocation import REVOKES
+from activities.api.kubernetes.kinds import NAMESPACE
+from activities.api.orders.verdict import Outcome
+from activities.keystone.deletion.revocation import REVOKES
 from tests.support.registry import REGISTRY
 from tests.support.stories.tenants import story_test
 from tests.support.world import run

@@ -4,9 +4,9 @@ from typing import Any
 
 import pytest
 
-from activities.api.kinds import SECRET
-from activities.api.meta import Meta
-from activities.api.order import OrderRef
+from activities.api.kubernetes.kinds import SECRET
+from activities.api.kubernetes.meta import Meta
+from activities.api.orders.identity import OrderRef
 from tests.support import clock, world
 from tests.support.fakes.rules import V2_6
 from tests.support.registry import REGISTRY

@@ -3,8 +3,8 @@
 import pytest
 from temporalio.exceptions import ApplicationError
 
-from activities.api.kinds import KORC_PROJECT, KORC_USER
-from activities.api.naming import ownership_labels
+from activities.api.children.naming import ownership_labels
+from activities.api.kubernetes.kinds import KORC_PROJECT, KORC_USER
 from tests.support.registry import REGISTRY
 from tests.support.stories import targets
 from tests.support.stories.edge_team import (

@@ -5,7 +5,7 @@ from base64 import b64encode
 import pytest
 import yaml
 
-from activities.api.kinds import SECRET
+from activities.api.kubernetes.kinds import SECRET
 from tests.support.fakes.keystone import ADMIN_CREDENTIAL, SOMEBODY
 from tests.support.stories.databases import SCHEMA, Databases
 from tests.support.stories.entries import Entries, endpoints

@@ -7,7 +7,7 @@ from unittest import mock
 import pytest
 from temporalio.exceptions import ApplicationError
 
-from activities.api.kinds import CONTROL_PLANE, KORC_ENDPOINT, LEASE
+from activities.api.kubernetes.kinds import CONTROL_PLANE, KORC_ENDPOINT, LEASE
 from activities.api.validation import rules
 from tests.support.fakes.apiserver import FakeApiServer
 from tests.support.registry import REGISTRY

@@ -7,9 +7,9 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from activities.api import origin
-from activities.api.kinds import LEASE, NAMESPACE, SECRET
-from activities.api.requests import LAST_RESYNC, RESYNC_REQUESTED
+from activities.api.kubernetes.kinds import LEASE, NAMESPACE, SECRET
+from activities.api.orders import origin
+from activities.api.orders.requests import LAST_RESYNC, RESYNC_REQUESTED
 from activities.clients.errors import ClusterError
 from tests.support.fakes.apiserver import FakeApiServer
 from tests.support.registry import REGISTRY

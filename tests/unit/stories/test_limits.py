@@ -208,7 +208,7 @@ def test_revocation_finishes_with_a_restricted_admin_after_a_gateways_404() -> N
         a gateway answers 404 for a minute and a half
         the plane is changed to an application credential
         """
-    play_limit(left_out.RESTRICTED_AFTER_404, EditedPlane, lines, fails_with="the lockout does not finish.*got 403")
+    play_limit(left_out.RESTRICTED_AFTER_404, EditedPlane, lines, fails_with="`revoke` does not finish.*got 403")
 
 
 @pytest.mark.xfail(strict=True, raises=Limit, reason="K-ORC starts on a restored backup without `after-restore`")

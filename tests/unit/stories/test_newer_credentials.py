@@ -2,7 +2,7 @@
 
 import pytest
 
-from activities.api.kinds import KORC_APPLICATION_CREDENTIAL
+from activities.api.kubernetes.kinds import KORC_APPLICATION_CREDENTIAL
 from tests.support.fakes.keystone import SOMEBODY
 from tests.support.stories.leaks import rotate_now
 from tests.support.stories.rotation import KINDS, generation, holder, logs_in, rotate

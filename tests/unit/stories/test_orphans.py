@@ -6,13 +6,13 @@ from datetime import UTC, datetime
 
 import pytest
 
-from activities.api.controlplane import PAUSED
-from activities.api.kinds import CONTROL_PLANE, EVENT, LEASE, NAMESPACE
-from activities.api.lockout import LABELS, Lockout
-from activities.api.order import OrderRef
+from activities.api.kubernetes.kinds import CONTROL_PLANE, EVENT, LEASE, NAMESPACE
+from activities.api.orders.identity import OrderRef
+from activities.api.planes.controlplane import PAUSED
+from activities.api.revoke.request import LABELS, RevokeRequest
 from activities.clients.errors import ClusterError
-from activities.lockout.contract import LeaseRef
-from activities.lockout.steps import LockoutEnforcer, LockoutPassRunner
+from activities.revoke.contract import LeaseRef
+from activities.revoke.steps import RevokeEnforcer, RevokePassRunner
 from tests.support.registry import REGISTRY
 from tests.support.stories import targets
 from tests.support.stories.edge_team import ANN, BOB, team_test
@@ -26,14 +26,14 @@ from tests.support.watcher.objects import Recorder
 from tests.support.watcher.running import running
 from tests.support.world import REGISTRATIONS, run
 from watcher.engine import Engine
-from worker.cli.doctor.orders import check_lockouts
+from worker.cli.doctor.orders import check_revoke_requests
 
 WITH_ACCESS = sorted(ORDERS.keys() - {"KeystoneProject", "KeystoneCatalogEntry"})
 
 
 class Signals(Recorder):
-    async def signal_lockout(self, lockout):
-        """`passes` runs every lockout."""
+    async def signal_revoke(self, revoke_request):
+        """`passes` runs every revoke request."""
 
 
 def allow_orphans(story):
@@ -50,17 +50,17 @@ async def watched(story):
         yield engine
 
 
-async def lockouts(story):
+async def revoke_requests(story):
     leases = (await story.admin.list(LEASE, story.plane, labels=LABELS))["items"]
-    return [lockout for lockout in map(Lockout.parse, leases) if lockout.order]
+    return [revoke_request for revoke_request in map(RevokeRequest.parse, leases) if revoke_request.order]
 
 
 async def passes(story, count=14):
-    """Runs the lockouts of single orders in turns with the orders and the controllers."""
-    enforcer = LockoutEnforcer(story.world.clusters, REGISTRY, LockoutPassRunner(story.world.steps))
+    """Runs the revoke requests of single orders in turns with the orders and the controllers."""
+    enforcer = RevokeEnforcer(story.world.clusters, REGISTRY, RevokePassRunner(story.world.steps))
     for _ in range(count):
-        for lockout in await lockouts(story):
-            await run(enforcer.enforce, LeaseRef(namespace=story.plane, name=lockout.name))
+        for revoke_request in await revoke_requests(story):
+            await run(enforcer.enforce, LeaseRef(namespace=story.plane, name=revoke_request.name))
         await story.turns(1, 5)
 
 
@@ -70,9 +70,9 @@ async def after_the_grace_period(story):
 
 
 async def request(story, ref):
-    """Requests a lockout as a watcher with outdated caches would."""
+    """Requests a revoke request as a watcher with outdated caches would."""
     now = datetime.now(UTC)
-    await story.admin.create(LEASE, Lockout.of_order(story.plane, ref, since=now, requested=now).lease())
+    await story.admin.create(LEASE, RevokeRequest.of_order(story.plane, ref, since=now, requested=now).lease())
 
 
 async def put_back(story, order):
@@ -104,12 +104,12 @@ def test_access_ends_without_its_order_and_returns_with_it(kind):
         async with watched(story):
             await story.strip(ref)
             await asyncio.sleep(540)
-            assert await lockouts(story) == []
+            assert await revoke_requests(story) == []
             await after_the_grace_period(story)
             assert access(story) == others | endpoints
             (event,) = (await story.admin.list(EVENT, story.plane))["items"]
             assert (event["reason"], ref.workflow_id in event["message"]) == ("RevokedOrphan", True)
-            (check,) = await check_lockouts(story.admin)
+            (check,) = await check_revoke_requests(story.admin)
             assert (ref.workflow_id in check.text, "access is revoked" in check.text) == (True, True)
 
             await put_back(story, order)
@@ -117,7 +117,7 @@ def test_access_ends_without_its_order_and_returns_with_it(kind):
         assert ready(await story.world.live(ref))
         assert len(access(story) - others) == len(own)
         assert not own & story.logins()
-        assert await lockouts(story) == []
+        assert await revoke_requests(story) == []
 
     run_begun(story_type, test)
 
@@ -158,14 +158,14 @@ def test_order_in_a_later_namespace_does_not_keep_the_access_alive_until_the_han
             await put_back(story, order)
             await story.turns(4)
             await asyncio.sleep(120)
-            assert (engine.snapshot().pending_orphans, await lockouts(story)) == ({"": 1}, [])
+            assert (engine.snapshot().pending_orphans, await revoke_requests(story)) == ({"": 1}, [])
             await after_the_grace_period(story)
             assert access(story) == others | {each for each in own if each.startswith("Endpoint")}
 
             await hand_over(story, ref.namespace)
             await passes(story, 50)
         assert ready(await story.world.live(ref))
-        assert (len(access(story) - others), await lockouts(story)) == (len(own), [])
+        assert (len(access(story) - others), await revoke_requests(story)) == (len(own), [])
 
     run_begun(story_type, test)
 
@@ -232,7 +232,7 @@ async def test_slow_restore_gives_its_last_namespaces_ten_more_minutes_and_an_al
         await targets.turns(story, *refs, count=2)
         for ref, order in zip(refs[:3], orders, strict=False):
             await asyncio.sleep(900 if ref != refs[2] else 480)
-            assert await lockouts(story) == []
+            assert await revoke_requests(story) == []
             await (hand_over(story, ref.namespace) if are_namespaces_new else put_back(story, order))
             await targets.turns(story, ref, count=4)
         await asyncio.sleep(30)
@@ -249,7 +249,7 @@ async def test_renamed_cluster_loses_no_access(story):
     await request(story, ANN.model_copy(update={"cluster": "renamed"}))
     await request(story, BOB)
     await passes(story)
-    assert (access(story), await lockouts(story)) == (before, [])
+    assert (access(story), await revoke_requests(story)) == (before, [])
 
 
 @pytest.mark.parametrize("has_records", [False, True], ids=["migration", "reinstallation"])
@@ -269,13 +269,13 @@ async def test_orders_that_return_before_their_control_plane_is_unpaused_lose_no
         await story.admin.patch(CONTROL_PLANE, story.plane, "cp", {"metadata": {"annotations": {PAUSED: None}}})
         # No worker runs yet, so the orders have no status.
         await asyncio.sleep(1200)
-        assert await lockouts(story) == []
+        assert await revoke_requests(story) == []
         await passes(story, 30)
     assert access(story) == before
 
 
 @story_test
-async def test_lockout_is_deleted_with_the_last_child(story):
+async def test_revoke_is_deleted_with_the_last_child(story):
     ref = await ORDERS["KeystoneUser"][1](story)
     await story.turns(14)
     order = await story.world.live(ref)
@@ -286,15 +286,15 @@ async def test_lockout_is_deleted_with_the_last_child(story):
         await story.pause("two")
         await targets.write(story, ref, {"metadata": {"finalizers": order["metadata"]["finalizers"]}})
         await passes(story, 2)
-        assert not any(lockout.undo for lockout in await lockouts(story))
+        assert not any(revoke_request.undo for revoke_request in await revoke_requests(story))
         await story.delete("two")
         await story.go_on("two")
         await passes(story)
-        assert (await story.world.find(ref), await lockouts(story)) == (None, [])
+        assert (await story.world.find(ref), await revoke_requests(story)) == (None, [])
 
 
 @story_test
-async def test_paused_control_plane_stops_the_lockout_and_restarts_the_grace_period(story):
+async def test_paused_control_plane_stops_revoke_and_restarts_the_grace_period(story):
     async def pause(value):
         await story.admin.patch(CONTROL_PLANE, story.plane, "cp", {"metadata": {"annotations": {PAUSED: value}}})
 
@@ -302,12 +302,12 @@ async def test_paused_control_plane_stops_the_lockout_and_restarts_the_grace_per
         await pause("true")
         await story.strip(story.part("one", "user"))
         await asyncio.sleep(1200)
-        assert await lockouts(story) == []
+        assert await revoke_requests(story) == []
         await request(story, story.part("one", "user"))
         await passes(story)
         await pause(None)
         await asyncio.sleep(540)
-        assert (await lockouts(story), is_enabled(story, "one-user")) == ([], True)
+        assert (await revoke_requests(story), is_enabled(story, "one-user")) == ([], True)
         await after_the_grace_period(story)
         assert not is_enabled(story, "one-user")
 
@@ -341,19 +341,19 @@ async def test_paused_order_loses_its_access_only_if_its_namespace_is_terminatin
 
 
 @story_test
-async def test_lockout_does_not_begin_for_an_order_that_exists(story):
+async def test_revoke_does_not_begin_for_an_order_that_exists(story):
     before = access(story)
     for ref in story.refs("one"):
         await request(story, ref)
     await story.is_rotated("user")
     await passes(story)
-    assert (await lockouts(story), len(access(story))) == ([], len(before))
+    assert (await revoke_requests(story), len(access(story))) == ([], len(before))
     assert ready(await story.world.live(story.part("one", "user")))
 
 
 @pytest.mark.parametrize("fault", ["", "unreachable", "without the CRD", "not registered"])
 @team_test
-async def test_only_a_404_for_the_order_itself_begins_a_lockout_on_a_target_cluster(story, fault):
+async def test_only_a_404_for_the_order_itself_begins_revoke_on_a_target_cluster(story, fault):
     async def unreachable(*_, **__):
         raise ClusterError("reading", 0, "Unreachable", "")
 
@@ -368,7 +368,7 @@ async def test_only_a_404_for_the_order_itself_begins_a_lockout_on_a_target_clus
     await request(story, ANN)
     await passes(story)
     assert [is_enabled(story, ref.name) for ref in (ANN, BOB)] == [bool(fault), True]
-    assert len(await lockouts(story)) == (0 if fault else 1)
+    assert len(await revoke_requests(story)) == (0 if fault else 1)
 
 
 @story_test

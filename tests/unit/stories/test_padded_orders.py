@@ -1,6 +1,6 @@
 """A tenant's padded status and copied UID reach neither Temporal nor another tenant."""
 
-from activities.api.kinds import EVENT, KEYSTONE_PROJECT, SECRET
+from activities.api.kubernetes.kinds import EVENT, KEYSTONE_PROJECT, SECRET
 from tests.support.runner import Runner
 from tests.support.stories import targets
 from tests.support.stories.edge_team import ANN, SHOP, on_edge, team_test

@@ -2,7 +2,7 @@
 
 from datetime import timedelta
 
-from activities.api.kinds import KORC_DOMAIN, KORC_REGION, SECRET
+from activities.api.kubernetes.kinds import KORC_DOMAIN, KORC_REGION, SECRET
 from tests.support import clock
 from tests.support.fakes.keystone import ADMIN_PASSWORD
 from tests.support.fakes.rules import V2_6

@@ -6,10 +6,10 @@ from random import Random
 
 import pytest
 
-from activities.api.controlplane import parse_plane
-from activities.api.kinds import CONTROL_PLANE
-from activities.api.order import OrderRef
-from activities.api.plane_spec import AssignmentFields
+from activities.api.kubernetes.kinds import CONTROL_PLANE
+from activities.api.orders.identity import OrderRef
+from activities.api.planes.controlplane import parse_plane
+from activities.api.planes.plane_spec import AssignmentFields
 from tests.support.registry import REGISTRY
 from tests.support.stories import revoke_command, targets
 from tests.support.stories.database_access import connected

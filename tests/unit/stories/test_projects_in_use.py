@@ -4,9 +4,9 @@ from unittest import mock
 
 import pytest
 
-from activities.api.kinds import EVENT
-from activities.api.plane_spec import QuotaUsage
-from activities.keystone import confirmation
+from activities.api.kubernetes.kinds import EVENT
+from activities.api.planes.plane_spec import QuotaUsage
+from activities.keystone.deletion import confirmation
 from activities.keystone.steps import projects
 from tests.support.stories.sample_orders import project, service
 from tests.support.stories.story import Story, ready

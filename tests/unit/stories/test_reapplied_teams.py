@@ -2,7 +2,7 @@
 
 import pytest
 
-from activities.api.kinds import SECRET
+from activities.api.kubernetes.kinds import SECRET
 from tests.support.stories.story import ready
 from tests.support.stories.tenants import reported, roles_of, story_test
 

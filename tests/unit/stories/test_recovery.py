@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from activities.api.kinds import KORC_ENDPOINT, KORC_USER
+from activities.api.kubernetes.kinds import KORC_ENDPOINT, KORC_USER
 from tests.support.fakes.keystone import ADMIN_PASSWORD
 from tests.support.stories.entries import Entries, endpoints
 from tests.support.stories.known import in_memory

@@ -2,9 +2,9 @@
 
 import pytest
 
-from activities.api.controlplane import PAUSED
-from activities.api.kinds import CONTROL_PLANE, KORC_PROJECT
-from activities.api.requests import LAST_RESYNC
+from activities.api.kubernetes.kinds import CONTROL_PLANE, KORC_PROJECT
+from activities.api.orders.requests import LAST_RESYNC
+from activities.api.planes.controlplane import PAUSED
 from activities.keystone.projects import RETENTION_RECORD
 from tests.support.registry import REGISTRY
 from tests.support.stories import targets

@@ -7,10 +7,10 @@ from unittest import mock
 import pytest
 from temporalio.exceptions import ApplicationError
 
-from activities.api.controlplane import PAUSED
-from activities.api.kinds import KORC_ENDPOINT, LEASE
-from activities.api.order import OrderRef
-from activities.api.payloads import LifecycleState, PollInput
+from activities.api.kubernetes.kinds import KORC_ENDPOINT, LEASE
+from activities.api.orders.identity import OrderRef
+from activities.api.planes.controlplane import PAUSED
+from activities.api.steps.payloads import LifecycleState, PollInput
 from activities.clients.errors import ClusterError
 from tests.support.fakes.apiserver import FakeApiServer
 from tests.support.registry import REGISTRY

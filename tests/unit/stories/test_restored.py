@@ -2,7 +2,7 @@
 
 import pytest
 
-from activities.api.kinds import KORC_ROLE
+from activities.api.kubernetes.kinds import KORC_ROLE
 from tests.support.stories.story import ready
 from tests.support.stories.tenants import roles_of, story_test
 from tests.support.tenants import prefix

@@ -4,10 +4,10 @@ import asyncio
 
 import pytest
 
-from activities.api.kinds import CONTROL_PLANE, KORC_APPLICATION_CREDENTIAL, KORC_USER, LEASE, SECRET_STORE
-from activities.api.openbao import TENANT_STORE
-from activities.api.order import OrderRef
-from activities.keystone.findings import FINDING, UNCHECKED
+from activities.api.kubernetes.kinds import CONTROL_PLANE, KORC_APPLICATION_CREDENTIAL, KORC_USER, LEASE, SECRET_STORE
+from activities.api.orders.identity import OrderRef
+from activities.api.planes.openbao import TENANT_STORE
+from activities.keystone.lookups.findings import FINDING, UNCHECKED
 from tests.support.stories.known import in_memory
 from tests.support.stories.story import ready
 from tests.support.stories.tenants import Tenants

@@ -4,10 +4,10 @@ import re
 
 import pytest
 
-from activities.api.kinds import KORC_APPLICATION_CREDENTIAL, KORC_ROLE
-from activities.api.order import OrderRef
-from activities.keystone.findings import FINDING
-from activities.keystone.logins.condition import remark_in
+from activities.api.kubernetes.kinds import KORC_APPLICATION_CREDENTIAL, KORC_ROLE
+from activities.api.orders.identity import OrderRef
+from activities.keystone.logins.unreadable import remark_in
+from activities.keystone.lookups.findings import FINDING
 from tests.support.fakes.keystone import INSTALLATION, SOMEBODY
 from tests.support.stories.leaks import rotate_now
 from tests.support.stories.rotation import KINDS, generation, holder, logs_in, rotate

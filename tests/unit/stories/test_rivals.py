@@ -3,7 +3,7 @@
 import pytest
 from temporalio.exceptions import ApplicationError
 
-from activities.api.kinds import KEYSTONE_PROJECT
+from activities.api.kubernetes.kinds import KEYSTONE_PROJECT
 from tests.support.stories.story import ready
 from tests.support.stories.tenants import story_test
 from tests.support.world import run

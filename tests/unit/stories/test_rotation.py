@@ -5,9 +5,9 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from activities.api.kinds import KORC_APPLICATION_CREDENTIAL, KORC_PROJECT, SECRET
+from activities.api.kubernetes.kinds import KORC_APPLICATION_CREDENTIAL, KORC_PROJECT, SECRET
 from activities.clients.errors import ClusterError
-from activities.keystone.revocation import LOGIN
+from activities.keystone.deletion.choice_of_login import LOGIN
 from tests.support.fakes.keystone import SOMEBODY
 from tests.support.stories.rotation import KINDS, account, generation, holder, logs_in, rotate
 from tests.support.stories.story import ready
@@ -79,7 +79,7 @@ async def test_orders_go_on_with_the_current_password_while_keystone_refuses_the
     assert await logs_in(story, user)
 
 
-# -- lockout ----------------------------------------------------------------------------------------------------------
+# -- revoke request ----------------------------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize("head_start", range(3))

@@ -7,9 +7,9 @@ from dataclasses import replace
 import pytest
 from temporalio.exceptions import ApplicationError
 
-from activities.api.kinds import DATABASE, LEASE, VAULT_DYNAMIC_SECRET
-from activities.api.order import OrderRef
-from activities.api.payloads import MOVED, PollInput, StepInput
+from activities.api.kubernetes.kinds import DATABASE, LEASE, VAULT_DYNAMIC_SECRET
+from activities.api.orders.identity import OrderRef
+from activities.api.steps.payloads import MOVED, PollInput, StepInput
 from activities.clients.errors import ClusterError
 from activities.engine.errors import StepObsolete
 from activities.engine.steps import steps_of

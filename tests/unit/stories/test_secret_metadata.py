@@ -2,9 +2,9 @@
 
 import pytest
 
-from activities.api.kinds import EXTERNAL_SECRET, SECRET
-from activities.api.payloads import RotationRequest
-from activities.api.requests import ROTATE_NOW
+from activities.api.kubernetes.kinds import EXTERNAL_SECRET, SECRET
+from activities.api.orders.requests import ROTATE_NOW
+from activities.api.steps.payloads import RotationRequest
 from activities.clients.errors import ClusterError
 from activities.keystone.logins.passwords import MAYBE_RECORDED
 from tests.support.fakes.keystone import Refused

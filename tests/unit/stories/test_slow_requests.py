@@ -11,16 +11,16 @@ from temporalio.exceptions import ApplicationError
 from temporalio.service import RPCError, RPCStatusCode
 from temporalio.testing import ActivityEnvironment
 
-from activities.api.controlplane import PAUSED
-from activities.api.kinds import CONTROL_PLANE, LEASE
-from activities.api.lockout import REPORT, Lockout, LockoutPhase, LockoutReport
-from activities.api.payloads import LONGEST_SLOW_STEP, START_TO_CLOSE
-from activities.api.requests import ROTATE_NOW
-from activities.api.verdict import Outcome
+from activities.api.kubernetes.kinds import CONTROL_PLANE, LEASE
+from activities.api.orders.requests import ROTATE_NOW
+from activities.api.orders.verdict import Outcome
+from activities.api.planes.controlplane import PAUSED
+from activities.api.revoke.request import REPORT, RevokePhase, RevokeReport, RevokeRequest
+from activities.api.steps.payloads import LONGEST_SLOW_STEP, START_TO_CLOSE
 from activities.clients.errors import OpenBaoError
 from activities.engine.errors import StepExpired, StepObsolete
 from activities.kinds.mariadbdatabase.delivery import MAY_STAY_OPEN
-from activities.lockout.steps import _LockoutGuard
+from activities.revoke.steps import _CutoffGuard
 from tests.support import clock
 from tests.support.fakes.rules import V2_6
 from tests.support.registry import REGISTRY
@@ -28,8 +28,8 @@ from tests.support.stories.database_access import connected, credential
 from tests.support.stories.databases import Databases
 from tests.support.stories.known import in_memory
 from tests.support.stories.leaks import live, rotate_now
-from tests.support.stories.lockouts import LockedOut
 from tests.support.stories.replicas import with_replica
+from tests.support.stories.revoke_requests import Revoked
 from tests.support.stories.sample_orders import ORDERS
 from tests.support.stories.story import ready
 from tests.support.world import run, run_attempt
@@ -135,7 +135,7 @@ async def test_revoke_finishes_in_one_pass_and_every_server_confirms(story, open
     replica.connect(await connected(story))
     story.engine.latency = openbao
     async with slowly(story, api_server):
-        (access,) = await LockedOut(story).take(turns=1)
+        (access,) = await Revoked(story).take(turns=1)
     assert (access.done, access.message, story.mariadb.users, replica.connections) == (True, "", {}, [])
 
 
@@ -145,8 +145,8 @@ async def test_revoke_does_not_give_up_on_an_order_because_its_own_pass_was_slow
     await connected(story)
     story.engine.latency = 1
     await story.is_revoked()
-    (lockout,) = filter(None, map(Lockout.from_lease, await story.world.leases()))
-    assert (story.mariadb.users, lockout.phase) == ({}, LockoutPhase.TAKING)
+    (revoke_request,) = filter(None, map(RevokeRequest.from_lease, await story.world.leases()))
+    assert (story.mariadb.users, revoke_request.phase) == ({}, RevokePhase.TAKING)
 
 
 @pytest.mark.parametrize("latency", [0.35, 0.7])
@@ -297,10 +297,10 @@ async def test_connections_are_closed_again_before_a_failed_revocation_is_repeat
 
 
 @in_memory(Databases)
-async def test_lockout_guard_extends_its_deadline_only_while_the_cutoff_is_working(story):
-    lockout = LockedOut(story)
-    await lockout.take()
-    guard = _LockoutGuard(story.admin, lockout.lockout)
+async def test_revoke_guard_extends_its_deadline_only_while_the_cutoff_is_working(story):
+    revoke_request = Revoked(story)
+    await revoke_request.take()
+    guard = _CutoffGuard(story.admin, revoke_request.revoke_request)
     for _ in range(5):
         await asyncio.sleep(8)
         await run(guard.check)
@@ -310,13 +310,13 @@ async def test_lockout_guard_extends_its_deadline_only_while_the_cutoff_is_worki
 
 
 @in_memory(Databases)
-async def test_lockout_guard_stops_a_slow_cutoff_once_another_pass_has_finished_the_undo(story):
-    lockout = LockedOut(story)
-    await lockout.give_back()
-    request = lockout.lockout
-    guard = _LockoutGuard(story.admin, request)
+async def test_revoke_guard_stops_a_slow_cutoff_once_another_pass_has_finished_the_undo(story):
+    revoke_request = Revoked(story)
+    await revoke_request.give_back()
+    request = revoke_request.revoke_request
+    guard = _CutoffGuard(story.admin, request)
     await run(guard.check)
-    report = LockoutReport(requested=request.requested, phase=LockoutPhase.RESTORING, entered=request.requested)
+    report = RevokeReport(requested=request.requested, phase=RevokePhase.RESTORING, entered=request.requested)
     await story.admin.patch(LEASE, story.plane, request.name, {"metadata": {"annotations": {REPORT: report.text}}})
     await asyncio.sleep(8)
     with pytest.raises(StepObsolete):

@@ -1,8 +1,8 @@
 """A secret store is deleted or fails under External Secrets 2.9, and two orders want the same Secret."""
 
-from activities.api.kinds import PUSH_SECRET, SECRET_STORE
-from activities.api.openbao import TENANT_STORE
-from activities.api.order import OrderRef
+from activities.api.kubernetes.kinds import PUSH_SECRET, SECRET_STORE
+from activities.api.orders.identity import OrderRef
+from activities.api.planes.openbao import TENANT_STORE
 from tests.support.stories.story import ready
 from tests.support.stories.tenants import reported, story_test
 from tests.support.tenants import CREDENTIAL

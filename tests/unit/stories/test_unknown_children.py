@@ -4,8 +4,15 @@ import json
 
 import pytest
 
-from activities.api.kinds import KORC_ENDPOINT, KORC_ROLE, KORC_ROLE_ASSIGNMENT, KORC_SERVICE, KORC_USER, SECRET
-from activities.keystone.revocation import REVOKES
+from activities.api.kubernetes.kinds import (
+    KORC_ENDPOINT,
+    KORC_ROLE,
+    KORC_ROLE_ASSIGNMENT,
+    KORC_SERVICE,
+    KORC_USER,
+    SECRET,
+)
+from activities.keystone.deletion.revocation import REVOKES
 from activities.kinds.keystoneservice.manifests import role_slug
 from tests.support.stories.entries import Entries
 from tests.support.stories.known import in_memory

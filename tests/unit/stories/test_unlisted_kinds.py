@@ -5,12 +5,12 @@ from unittest import mock
 
 import pytest
 
-from activities.api import kinds
-from activities.api.lockout import LockoutPhase
-from activities.api.openbao import ENGINE
+from activities.api.kubernetes import kinds
+from activities.api.planes.openbao import ENGINE
+from activities.api.revoke.request import RevokePhase
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster
-from activities.keystone.adoption import INTERIM
+from activities.keystone.children.adoption import INTERIM
 from tests.support.fakes.apiserver import FakeApiServer
 from tests.support.registry import REGISTRY
 from tests.support.stories.audited import AuditedTenant
@@ -44,13 +44,13 @@ async def test_revoke_ends_all_other_access_and_is_finished_only_once_the_kind_i
         await story.is_revoked()
         await story.turns(15)
         report = (await story.revocations.recorded()).report
-    assert report.phase is LockoutPhase.TAKING
+    assert report.phase is RevokePhase.TAKING
     pending = [access for access in report.accesses if not access.done]
     assert f"its {kind.kind} objects" in {access.what for access in pending}
     assert all(f"reading {kind.kind}: 500" in access.message for access in pending)
     assert not story.keystone.rows[story.keystone.id_of("User", "one-user")].fields["enabled"]
     await story.turns(3)
-    assert (await story.revocations.recorded()).phase is LockoutPhase.TAKEN
+    assert (await story.revocations.recorded()).phase is RevokePhase.TAKEN
 
 
 @pytest.mark.parametrize("kind", [kinds.BROKER_VHOST, kinds.KORC_PROJECT], ids=str)

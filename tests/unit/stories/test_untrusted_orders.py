@@ -11,7 +11,7 @@ from itertools import product
 
 import pytest
 
-from activities.api.kinds import SECRET
+from activities.api.kubernetes.kinds import SECRET
 from tests.support.registry import REGISTRY
 from tests.support.stories import intruders
 from tests.support.stories.intruders import value_of

@@ -4,8 +4,8 @@ import logging
 
 import pytest
 
-from activities.api.kinds import CONTROL_PLANE, KORC_APPLICATION_CREDENTIAL, SECRET
-from activities.api.order import OrderRef
+from activities.api.kubernetes.kinds import CONTROL_PLANE, KORC_APPLICATION_CREDENTIAL, SECRET
+from activities.api.orders.identity import OrderRef
 from tests.support.fakes.keystone import SOMEBODY
 from tests.support.stories.story import ready
 from tests.support.stories.tenants import reported, roles_of, story_test

@@ -1,10 +1,10 @@
-"""One order of every kind with a credential lives through a year of outages and lockouts, on its default schedule."""
+"""One order of every kind with a credential lives through a year of outages and revocations, by its own schedule."""
 
 from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from activities.api.kinds import EXTERNAL_SECRET
+from activities.api.kubernetes.kinds import EXTERNAL_SECRET
 from tests.support import clock
 from tests.support.fakes.rules import VERSIONS
 from tests.support.stories.databases import Databases
@@ -41,7 +41,7 @@ class KeystoneYear(Year):
     def faults(self):
         story = self.story
 
-        async def lockout(length):
+        async def revoke_request(length):
             story.korc.restart()  # its tokens have expired since the last rotation
             for user in ("one-user", "billing"):
                 story.lock_out(user, length.total_seconds())
@@ -49,7 +49,13 @@ class KeystoneYear(Year):
         def sealed(_):
             return self.openbao_stops()
 
-        return lockout, lockout, sealed, lambda _: story.keystone_stops(), lambda _: story.gateway_answers("503")
+        return (
+            revoke_request,
+            revoke_request,
+            sealed,
+            lambda _: story.keystone_stops(),
+            lambda _: story.gateway_answers("503"),
+        )
 
     async def delivered(self):
         story = self.story

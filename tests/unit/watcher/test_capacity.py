@@ -8,9 +8,9 @@ from contextlib import contextmanager
 
 import pytest
 
-from activities.api import lockout
-from activities.api.kinds import CONTROL_PLANE, KEYSTONE_PROJECT, SECRET
-from activities.api.validation.on_targets import SPECS
+from activities.api.kubernetes.kinds import CONTROL_PLANE, KEYSTONE_PROJECT, SECRET
+from activities.api.revoke import request as revoke_request
+from activities.api.specs.on_targets import SPECS
 from activities.api.validation.order import validate_order
 from activities.clients.kube import connection
 from activities.clients.kube.bodies import MIB
@@ -25,7 +25,7 @@ from watcher.events import handler
 from watcher.index import capacity
 from watcher.informer import Stream
 from watcher.queue import workqueue
-from watcher.queue.lockouts import LockoutListener
+from watcher.queue.revoke_requests import RevokeRequestListener
 from watcher.queue.workqueue import WorkQueue
 
 LIMIT = MIB // 4
@@ -144,13 +144,16 @@ def test_order_whose_name_changes_at_every_event_does_not_grow(house):
 
 def lease(namespace, number, names=0):
     now = "2026-01-01T00:00:00Z"
-    request = lockout.Lockout(plane_namespace=namespace, namespace=f"n{number}", since=now, requested=now)
-    annotations = {lockout.REQUEST: request.model_dump_json(), lockout.INTACT: " ".join(map(str, range(names)))}
+    request = revoke_request.RevokeRequest(plane_namespace=namespace, namespace=f"n{number}", since=now, requested=now)
+    annotations = {
+        revoke_request.REQUEST: request.model_dump_json(),
+        revoke_request.INTACT: " ".join(map(str, range(names))),
+    }
     return {"metadata": {"name": request.name, "namespace": namespace, "annotations": annotations}}
 
 
 def test_leases_that_imitate_revocations_take_no_more_than_the_limit(house):
-    listener = LockoutListener(Recorder(), house.index, WorkQueue(Recorder(), house.index))
+    listener = RevokeRequestListener(Recorder(), house.index, WorkQueue(Recorder(), house.index))
     with keeping_less_than(LIMIT):
         for number in range(500):
             listener.on_event("ADDED", lease("team-a", number))
@@ -160,7 +163,7 @@ def test_leases_that_imitate_revocations_take_no_more_than_the_limit(house):
 
 
 def test_lists_of_orders_in_a_revocations_lease_are_not_kept(house):
-    listener = LockoutListener(Recorder(), house.index, WorkQueue(Recorder(), house.index))
+    listener = RevokeRequestListener(Recorder(), house.index, WorkQueue(Recorder(), house.index))
     with keeping_less_than(LIMIT):
         listener.on_event("ADDED", lease("openstack", 1, names=20_000))
 

@@ -12,8 +12,8 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 from aiohttp import web
 
-from activities.api.kinds import Kind
-from activities.api.order import OrderRef
+from activities.api.kubernetes.kinds import Kind
+from activities.api.orders.identity import OrderRef
 from tests.support import clock
 from tests.support.fakes.scripted_apiserver import refusal, saying, serving, silent
 from tests.support.registry import REGISTRY
@@ -33,9 +33,9 @@ from tests.support.watcher.objects import (
 )
 from tests.support.watcher.running import running
 from watcher.engine import Engine
-from watcher.events.mapping import sources_of
+from watcher.events.sources import sources_of
 from watcher.health import Health
-from watcher.queue import recovery
+from watcher.periodic import recovery
 from watcher.queue.signals import SignalNotAccepted
 
 

@@ -10,7 +10,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from activities.api.times import micro_time
+from activities.api.text.times import micro_time
 from tests import ROOT
 from tests.support import clock
 from tests.support.watcher.leases import Leases

@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
-from activities.api.kinds import KEYSTONE_PROJECT, KORC_PROJECT
-from activities.api.order import OrderRef
+from activities.api.kubernetes.kinds import KEYSTONE_PROJECT, KORC_PROJECT
+from activities.api.orders.identity import OrderRef
 from tests.support.expiry import DAY, HOUR, SECOND, credential
 from tests.support.pages import documented_reasons
 from tests.support.registry import REGISTRY, with_planes

@@ -10,7 +10,7 @@ from contextlib import asynccontextmanager
 import pytest
 from aiohttp import web
 
-from activities.api.kinds import KEYSTONE_PROJECT, SECRET
+from activities.api.kubernetes.kinds import KEYSTONE_PROJECT, SECRET
 from activities.clients.kube.cluster import Cluster
 from tests.support import clock
 from tests.support.fakes.scripted_apiserver import (

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from activities.api.payloads import START_TO_CLOSE
+from activities.api.steps.payloads import START_TO_CLOSE
 from tests import ROOT
 from tests.support.encodings import SAVED
 from watcher import __main__ as watcher

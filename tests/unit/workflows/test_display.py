@@ -2,7 +2,7 @@
 
 import pytest
 
-from activities.api import payloads
+from activities.api.steps import payloads
 from activities.kinds.keystoneproject.kind import KIND
 from workflows import display
 from workflows.schedule import NextWait, ReconcileResult

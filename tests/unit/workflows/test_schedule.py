@@ -4,8 +4,8 @@ from datetime import timedelta
 
 import pytest
 
-from activities.api import poll_intervals
-from activities.api.verdict import Verdict, not_ready
+from activities.api.orders.verdict import Verdict, not_ready
+from activities.api.steps import poll_intervals
 from tests.support.things import NOW
 from workflows.schedule import Backoff, NextWait, ReconcileResult, WakeCause, next_wait
 

@@ -1,7 +1,7 @@
 """Writes a request on an order, and follows the order's status until the command has its result.
 
 Every request includes a new value of `RESYNC_REQUESTED`. Its record in the status shows that a worker has read the
-request. `activities.api.requests` explains why a request may be written again.
+request. `activities.api.orders.requests` explains why a request may be written again.
 """
 
 import asyncio
@@ -11,10 +11,10 @@ from contextlib import asynccontextmanager, suppress
 from datetime import UTC, datetime
 from typing import Self
 
-from activities.api.controlplane import is_paused
-from activities.api.kinds import CREDENTIAL_ROTATION, KEYSTONE_SERVICE
-from activities.api.order import OrderRef
-from activities.api.requests import LAST_RESYNC, RESYNC_REQUESTED
+from activities.api.kubernetes.kinds import CREDENTIAL_ROTATION, KEYSTONE_SERVICE
+from activities.api.orders.identity import OrderRef
+from activities.api.orders.requests import LAST_RESYNC, RESYNC_REQUESTED
+from activities.api.planes.controlplane import is_paused
 from activities.clients.errors import ClusterError, Conflict
 from activities.clients.kube.cluster import Cluster, Object
 from worker.cli.cluster import orders

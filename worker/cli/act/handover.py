@@ -8,10 +8,10 @@ from collections import defaultdict
 from collections.abc import Sequence
 from datetime import UTC, datetime
 
-from activities.api import origin
-from activities.api.meta import Model
-from activities.api.order import OrderRef
-from activities.api.origin import NamespaceIdentity
+from activities.api.kubernetes.meta import Model
+from activities.api.orders import origin
+from activities.api.orders.identity import OrderRef
+from activities.api.orders.origin import NamespaceIdentity
 from activities.clients.errors import ClusterError
 from activities.clients.kube import namespaces
 from activities.clients.kube.cluster import Cluster

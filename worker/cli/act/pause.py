@@ -3,10 +3,10 @@
 from collections.abc import Sequence
 from contextlib import suppress
 
-from activities.api.controlplane import PAUSED, is_paused
-from activities.api.kinds import CONTROL_PLANE
-from activities.api.meta import Model
-from activities.api.order import OrderRef
+from activities.api.kubernetes.kinds import CONTROL_PLANE
+from activities.api.kubernetes.meta import Model
+from activities.api.orders.identity import OrderRef
+from activities.api.planes.controlplane import PAUSED, is_paused
 from activities.clients.errors import ClusterError
 from worker.cli.act.annotations import ATTEMPTS, SelectedOrder
 from worker.cli.arguments import OrderName

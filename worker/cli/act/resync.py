@@ -6,15 +6,15 @@ from contextlib import suppress
 
 from rich.console import Console
 
-from activities.api.conditions import READY
-from activities.api.meta import Model, find_condition
-from activities.api.order import OrderRef
-from activities.api.replies import Described, phase_of
-from activities.api.requests import LAST_RESYNC
-from activities.api.verdict import Verdict
+from activities.api.kubernetes.meta import Model, find_condition
+from activities.api.orders.conditions import READY
+from activities.api.orders.identity import OrderRef
+from activities.api.orders.requests import LAST_RESYNC
+from activities.api.orders.verdict import Verdict
+from activities.api.temporal.replies import Described, phase_of
 from activities.clients.errors import ClusterError
 from activities.clients.kube.clusters import BadKubeconfig
-from activities.keystone import findings
+from activities.keystone.lookups import findings
 from worker.cli.act import fallback
 from worker.cli.act.annotations import ATTEMPTS, SelectedOrder, timeout_with_progress
 from worker.cli.cluster import orders

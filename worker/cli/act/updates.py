@@ -6,7 +6,7 @@ from typing import Any
 from temporalio.client import Client, WorkflowUpdateFailedError, WorkflowUpdateRPCTimeoutOrCancelledError
 from temporalio.service import RPCError, RPCStatusCode
 
-from activities.api.order import RESYNC, OrderRef
+from activities.api.orders.identity import RESYNC, OrderRef
 from worker.cli.act.annotations import timeout_with_progress
 from worker.cli.cluster.clients import CliClients
 from worker.cli.cluster.orders import age

@@ -3,11 +3,12 @@
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 
-from activities.api import kinds
-from activities.api.controlplane import ControlPlane
-from activities.api.kinds import Kind
-from activities.api.rotation import application_credential_of
-from activities.keystone import adoption, korc
+from activities.api.kubernetes import kinds
+from activities.api.kubernetes.kinds import Kind
+from activities.api.orders.rotation import application_credential_of
+from activities.api.planes.controlplane import ControlPlane
+from activities.keystone import korc
+from activities.keystone.children import adoption
 from activities.keystone.messages import delete_credential
 from worker.cli.audit.inventory import AuditFinding, Inventory, OwnedChild, Problem
 from worker.cli.audit.keystone_state import CredentialState, Grant, KeystoneState
@@ -118,8 +119,8 @@ def _check_ordered_roles(
         if owned.child.kind != kinds.KORC_ROLE_ASSIGNMENT or owned.child.spec.get("import"):
             continue
         grant = _grant_of(owned)
-        if lockout := inventory.lockout_of(owned.order):
-            if grant in actual_grants and not lockout.undo:
+        if revoke_request := inventory.revoke_request_of(owned.order):
+            if grant in actual_grants and not revoke_request.undo:
                 text = f"{_describe_actor(grant, state)} has {_describe_role_and_scope(grant, state)}"
                 yield not_revoked_finding(owned, text, _role_command("remove", grant))
             continue
@@ -150,9 +151,9 @@ def _check_ordered_credentials(
         user = _user_of(owned, ids)
         found = state.credential_state(user, child.status.id)
         named = f"application credential {child.metadata.name!r} ({child.status.id})"
-        lockout = inventory.lockout_of(owned.order)
+        revoke_request = inventory.revoke_request_of(owned.order)
         # Only the current credential needs a replacement, because previous ones are no longer needed.
-        is_needed = not lockout and child.status.id == application_credential_of(owned.order.status).id
+        is_needed = not revoke_request and child.status.id == application_credential_of(owned.order.status).id
         rotation = f"{cli()} rotate --now {owned.ref.workflow_id}"
         if found is CredentialState.UNUSABLE:
             text = f"{named} lists a deleted role, so it no longer works, and K-ORC cannot delete it"
@@ -164,7 +165,7 @@ def _check_ordered_credentials(
             yield owned.finding(Problem.UNUSABLE, text, remedy, confirmable=is_needed)
         elif found is CredentialState.MISSING and is_needed:
             yield owned.finding(Problem.MISSING, f"{named} is not in Keystone", rotation, confirmable=True)
-        elif found is CredentialState.PRESENT and lockout and not lockout.undo:
+        elif found is CredentialState.PRESENT and revoke_request and not revoke_request.undo:
             remedy = f"Its deletion has not finished: {cli()} explain {owned.ref.workflow_id}"
             yield not_revoked_finding(owned, f"{named} still exists in Keystone", remedy)
 

@@ -11,13 +11,14 @@ from pathlib import Path
 
 from rich.console import Console
 
-from activities.api import gates, probed_login
-from activities.api.controlplane import ControlPlane
-from activities.api.declaration import DeclaredKinds
-from activities.api.kinds import CONTROL_PLANE, KORC_GROUP
+from activities.api.kubernetes.kinds import CONTROL_PLANE, KORC_GROUP
+from activities.api.orders import gates
+from activities.api.orders.declaration import DeclaredKinds
+from activities.api.planes import probed_login
+from activities.api.planes.controlplane import ControlPlane
 from activities.clients.kube.clusters import Clusters
-from activities.keystone.findings import reports_finding
-from activities.keystone.logins import login
+from activities.keystone.logins import rejected_passwords
+from activities.keystone.lookups.findings import reports_finding
 from worker.cli.act.annotations import ATTEMPTS, SelectedOrder
 from worker.cli.audit import compare, connections, keystone, openbao, quotas
 from worker.cli.audit.inventory import (
@@ -65,10 +66,10 @@ def orders_to_resync(inventory: Inventory, findings: Iterable[AuditFinding], pla
     for order in inventory.orders:
         if order.control_plane not in planes or order.cluster in unread_clusters:
             continue
-        if order.deleting or inventory.lockout_of(order):
+        if order.deleting or inventory.revoke_request_of(order):
             # Skip deleted and revoked orders, because their resync would not check Keystone.
             continue
-        if login.is_reported(order.status):
+        if rejected_passwords.is_reported(order.status):
             continue
         if order.ref.workflow_id in with_finding or reports_finding(order.status):
             orders.append(order)

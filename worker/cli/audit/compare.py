@@ -5,18 +5,19 @@ from shlex import quote
 
 from os_service_types import ServiceTypes
 
-from activities.api import kinds
-from activities.api.children import command_to_recreate
-from activities.api.controlplane import PLANE_TYPES, ControlPlane
-from activities.api.lockout import Lockout
-from activities.api.naming import keystone_name_key
-from activities.keystone import adoption, korc, messages
-from activities.keystone.cutoffs import is_created_by_order
-from activities.keystone.findings import OPTIONS, expected_values
+from activities.api.children.naming import keystone_name_key
+from activities.api.children.state import command_to_recreate
+from activities.api.kubernetes import kinds
+from activities.api.planes.controlplane import PLANE_TYPES, ControlPlane
+from activities.api.revoke.request import RevokeRequest
+from activities.api.specs.keystoneproject import KeystoneProjectSpec
+from activities.api.specs.keystoneservice import KeystoneServiceSpec
+from activities.keystone import korc, messages
+from activities.keystone.children import adoption
+from activities.keystone.lookups.findings import OPTIONS, expected_values
 from activities.keystone.projects import allowed_existing_projects
-from activities.kinds.keystoneproject.spec import KeystoneProjectSpec
-from activities.kinds.keystoneservice.spec import KeystoneServiceSpec
 from activities.kinds.registry import ORDER_KINDS
+from activities.revoke.cutoffs.keystone_decisions import is_created_by_order
 from worker.cli.audit import access, unread
 from worker.cli.audit.inventory import AuditFinding, Inventory, OwnedChild, Problem
 from worker.cli.audit.keystone_state import NOUNS, AcceptedAccess, KeystoneState, ResourcesToRead
@@ -290,26 +291,26 @@ def _report_missing(
         )
 
 
-def _is_locked_out(resource_type: str, owned: OwnedChild, plane: ControlPlane, lockout: Lockout) -> bool:
-    """True if the lockout of the order's namespace disables this resource."""
+def _is_revoked(resource_type: str, owned: OwnedChild, plane: ControlPlane, revoke_request: RevokeRequest) -> bool:
+    """True if the revoke request of the order's namespace disables this resource."""
     if resource_type != "project":
         return resource_type in ("user", "endpoint")
     is_admin_project = keystone_name_key(adoption.name_of(owned.child)) == keystone_name_key(plane.admin_project)
-    return lockout.covers_projects and is_created_by_order(owned.child) and not is_admin_project
+    return revoke_request.covers_projects and is_created_by_order(owned.child) and not is_admin_project
 
 
 def _check_enabled_state(
     resource_type: str, owned: OwnedChild, row: Row, plane: ControlPlane, inventory: Inventory
 ) -> Iterator[AuditFinding]:
     enabled = row.get("enabled", True)
-    lockout = inventory.lockout_of(owned.order)
-    if lockout is not None and _is_locked_out(resource_type, owned, plane, lockout):
-        if enabled and not lockout.undo:
+    revoke_request = inventory.revoke_request_of(owned.order)
+    if revoke_request is not None and _is_revoked(resource_type, owned, plane, revoke_request):
+        if enabled and not revoke_request.undo:
             remedy = f"openstack {resource_type} set --disable {owned.child.status.id}"
             yield access.not_revoked_finding(owned, f"{_describe_resource(resource_type, owned)} is enabled", remedy)
         return
     # Do not report a project that `revoke` disabled, even if it did so for another namespace that shares the project.
-    if enabled or inventory.is_disabled_by_lockout(row["id"]):
+    if enabled or inventory.is_disabled_by_revoke(row["id"]):
         return
     text = f"{_describe_resource(resource_type, owned)} is disabled"
     command = f"openstack {resource_type} set --enable {owned.child.status.id}"

@@ -14,12 +14,12 @@ import hvac
 from hvac.exceptions import Forbidden, VaultError
 from requests import RequestException
 
-from activities.api.address import Address
-from activities.api.controlplane import ControlPlane
-from activities.api.kinds import MARIADB, SECRET
-from activities.api.openbao import ENGINE
+from activities.api.kubernetes.address import Address
+from activities.api.kubernetes.kinds import MARIADB, SECRET
+from activities.api.planes.controlplane import ControlPlane
+from activities.api.planes.openbao import ENGINE
 from activities.clients.kube.cluster import Cluster
-from activities.delivery.database_engine import (
+from activities.mariadb.database_engine import (
     DatabaseTenant,
     InvalidSetup,
     build_database_tenant,

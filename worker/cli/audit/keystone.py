@@ -12,7 +12,7 @@ from contextlib import contextmanager
 from datetime import UTC, datetime
 from functools import partial
 
-from activities.api.naming import keystone_name_key
+from activities.api.children.naming import keystone_name_key
 from worker.cli.audit.keystone_state import (
     CREDENTIALS,
     NOUNS,

@@ -17,11 +17,17 @@ import hvac
 from hvac.exceptions import Forbidden, InternalServerError, InvalidRequest, VaultError
 from requests import RequestException
 
-from activities.api.children import command_to_recreate
-from activities.api.controlplane import ControlPlane
-from activities.api.kinds import CLUSTER_SECRET_STORE, MARIADB_DATABASE, PUSH_SECRET, STORE_KINDS, VAULT_DYNAMIC_SECRET
-from activities.api.openbao import ENGINE
-from activities.api.order import OrderRef
+from activities.api.children.state import command_to_recreate
+from activities.api.kubernetes.kinds import (
+    CLUSTER_SECRET_STORE,
+    MARIADB_DATABASE,
+    PUSH_SECRET,
+    STORE_KINDS,
+    VAULT_DYNAMIC_SECRET,
+)
+from activities.api.orders.identity import OrderRef
+from activities.api.planes.controlplane import ControlPlane
+from activities.api.planes.openbao import ENGINE
 from activities.clients.errors import ClusterError, NotServed
 from activities.clients.kube.cluster import Cluster
 from activities.kinds.registry import ORDER_KINDS

@@ -6,13 +6,14 @@ from contextlib import closing
 from pathlib import Path
 from typing import NamedTuple
 
-from activities.api.controlplane import ControlPlane
-from activities.api.kinds import KEYSTONE_PROJECT, KORC_PROJECT
-from activities.api.plane_spec import SERVICE_NAMES, NamespaceAssignment, QuotaValues, describe_quotas
-from activities.api.prefixes import is_prefix
+from activities.api.kubernetes.kinds import KEYSTONE_PROJECT, KORC_PROJECT
+from activities.api.planes.controlplane import ControlPlane
+from activities.api.planes.plane_spec import SERVICE_NAMES, NamespaceAssignment, QuotaValues, describe_quotas
+from activities.api.planes.prefixes import is_prefix
 from activities.clients.errors import OpenStackError
 from activities.clients.openstack.connection import ProjectQuotas, get_quotas
-from activities.keystone import adoption, projects
+from activities.keystone import projects
+from activities.keystone.children import adoption
 from worker.cli.audit.inventory import AuditFinding, ComparisonResult, Inventory, OwnedChild, Problem
 from worker.cli.keystone import ca_bundle, login
 from worker.cli.keystone.config import AdminCloud

@@ -6,9 +6,9 @@ import shlex
 from collections.abc import Sequence
 from contextlib import suppress
 
-from activities.api.controlplane import ControlPlane
-from activities.api.kinds import NAMESPACE
-from activities.api.prefixes import matching_entry_names
+from activities.api.kubernetes.kinds import NAMESPACE
+from activities.api.planes.controlplane import ControlPlane
+from activities.api.planes.prefixes import matching_entry_names
 from activities.clients.errors import ClusterError
 from activities.clients.kube.clusters import BadKubeconfig, Clusters, UnregisteredCluster, namespaces_of
 from worker.cli.output.names import join_truncated, qualified_namespace

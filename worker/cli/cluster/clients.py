@@ -15,7 +15,7 @@ from pathlib import Path
 from types import TracebackType
 from typing import TYPE_CHECKING, Self
 
-from activities.api.kinds import Kind
+from activities.api.kubernetes.kinds import Kind
 from activities.clients.errors import ClusterError, Overloaded
 from activities.clients.kube.clusters import BadKubeconfig, Clusters, UnregisteredCluster
 from worker.cli import arguments
@@ -27,7 +27,7 @@ from worker.settings import WorkerSettings, load
 if TYPE_CHECKING:
     from temporalio.client import Client
 
-    from activities.api.declaration import DeclaredKinds, OrderKind
+    from activities.api.orders.declaration import DeclaredKinds, OrderKind
 
 _log = logging.getLogger(__name__)
 

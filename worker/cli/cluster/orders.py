@@ -9,17 +9,23 @@ from typing import Any, NamedTuple
 
 from pydantic import Field
 
-from activities.api import conditions as status_writer
-from activities.api import gates
-from activities.api.commands import on_one_line
-from activities.api.conditions import PAUSED, READY
-from activities.api.controlplane import NOT_REPORTED
-from activities.api.kinds import CONTROL_PLANE, KEYSTONE_PROJECT, KEYSTONE_ROLE_ASSIGNMENT, KEYSTONE_USER, Kind
-from activities.api.meta import Condition, Meta, Model, find_condition
-from activities.api.order import TURN_SECONDS, OrderRef, finalizer, plane_of
-from activities.api.validation.on_targets import SPECS
+from activities.api.kubernetes.kinds import (
+    CONTROL_PLANE,
+    KEYSTONE_PROJECT,
+    KEYSTONE_ROLE_ASSIGNMENT,
+    KEYSTONE_USER,
+    Kind,
+)
+from activities.api.kubernetes.meta import Condition, Meta, Model, find_condition
+from activities.api.orders import conditions as status_writer
+from activities.api.orders import gates
+from activities.api.orders.conditions import PAUSED, READY
+from activities.api.orders.identity import TURN_SECONDS, OrderRef, finalizer, plane_of
+from activities.api.orders.verdict import cut
+from activities.api.planes.controlplane import NOT_REPORTED
+from activities.api.specs.on_targets import SPECS
+from activities.api.text.commands import on_one_line
 from activities.api.validation.order import is_addressable, validate_order
-from activities.api.verdict import cut
 from activities.clients.errors import ClusterError, NotServed
 from activities.clients.kube.cluster import Cluster, Object
 from activities.clients.kube.clusters import Clusters, UnregisteredCluster, namespaces_of

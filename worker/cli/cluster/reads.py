@@ -7,19 +7,20 @@ from dataclasses import dataclass
 from itertools import islice
 from typing import NamedTuple
 
-from activities.api.child import Child
-from activities.api.controlplane import ControlPlane, parse_plane
-from activities.api.decision import parse_child
-from activities.api.declaration import DeclaredKinds
-from activities.api.kinds import CONTROL_PLANE, KEYSTONE_PROJECT, KORC_PROJECT, LEASE, Kind
-from activities.api.naming import CLAIMS, PREFIX, order_from_labels
-from activities.api.order import OrderRef, holder_of
-from activities.api.origin import Origin
-from activities.api.plane_spec import NamespaceAssignment
+from activities.api.children.model import Child
+from activities.api.children.naming import CLAIMS, PREFIX, order_from_labels
+from activities.api.kubernetes.kinds import CONTROL_PLANE, KEYSTONE_PROJECT, KORC_PROJECT, LEASE, Kind
+from activities.api.orders.declaration import DeclaredKinds
+from activities.api.orders.identity import OrderRef, holder_of
+from activities.api.orders.origin import Origin
+from activities.api.planes.controlplane import ControlPlane, parse_plane
+from activities.api.planes.plane_spec import NamespaceAssignment
+from activities.api.steps.decision import parse_child
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster, Object
 from activities.clients.kube.clusters import Clusters
-from activities.keystone import adoption, projects
+from activities.keystone import projects
+from activities.keystone.children import adoption
 from activities.keystone.projects import override_name
 
 # -- shared reads ------------------------------------------------------------------------------------------------------
@@ -104,7 +105,7 @@ def unused_overrides(entry: NamespaceAssignment, created: Iterable[CreatedProjec
 
 
 # -- namespace records -------------------------------------------------------------------------------------------------
-# Lists and rewrites the Leases that record a namespace (`activities.api.origin`).
+# Lists and rewrites the Leases that record a namespace (`activities.api.orders.origin`).
 
 
 class Record(NamedTuple):

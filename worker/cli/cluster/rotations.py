@@ -3,11 +3,11 @@
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING
 
-from activities.api.requests import ROTATE, ROTATE_NOW
+from activities.api.orders.requests import ROTATE, ROTATE_NOW
 from worker.cli.cluster.orders import Order, format_time_with_distance
 
 if TYPE_CHECKING:
-    from activities.api.declaration import OrderKind
+    from activities.api.orders.declaration import OrderKind
     from activities.delivery.expiry import Expiry
 
 

@@ -9,12 +9,16 @@ from typing import NamedTuple
 
 from pydantic import BaseModel
 
-from activities.api.controlplane import REFERENCE_FINALIZER, ControlPlane, parse_plane, parse_plane_without_entries
-from activities.api.decision import parse_child
-from activities.api.kinds import KEYSTONE_PROJECT, KEYSTONE_SERVICE, KORC_PROJECT
-from activities.api.meta import Model
-from activities.api.naming import order_from_labels
-from activities.api.plane_spec import (
+from activities.api.children.naming import order_from_labels
+from activities.api.kubernetes.kinds import KEYSTONE_PROJECT, KEYSTONE_SERVICE, KORC_PROJECT
+from activities.api.kubernetes.meta import Model
+from activities.api.planes.controlplane import (
+    REFERENCE_FINALIZER,
+    ControlPlane,
+    parse_plane,
+    parse_plane_without_entries,
+)
+from activities.api.planes.plane_spec import (
     AllowedProject,
     AssignmentFields,
     ClusterRef,
@@ -23,7 +27,8 @@ from activities.api.plane_spec import (
     QuotaEndpoints,
     ServiceRegistrations,
 )
-from activities.api.prefixes import is_prefix
+from activities.api.planes.prefixes import is_prefix
+from activities.api.steps.decision import parse_child
 from activities.clients.kube.cluster import Cluster, Object
 from activities.clients.kube.clusters import Clusters
 from activities.keystone import projects

@@ -10,12 +10,12 @@ from dataclasses import dataclass
 from typing import NamedTuple
 from urllib.parse import urlsplit
 
-from activities.api.child import Child
-from activities.api.children import read_revoked_generation
-from activities.api.controlplane import ControlPlane
-from activities.api.decision import parse_child
-from activities.api.kinds import BROKER_USER, BROKER_VHOST, RABBITMQ_VHOST, Kind
-from activities.api.naming import order_from_labels
+from activities.api.children.manifests import read_revoked_generation
+from activities.api.children.model import Child
+from activities.api.children.naming import order_from_labels
+from activities.api.kubernetes.kinds import BROKER_USER, BROKER_VHOST, RABBITMQ_VHOST, Kind
+from activities.api.planes.controlplane import ControlPlane
+from activities.api.steps.decision import parse_child
 from activities.clients import rabbitmq
 from activities.clients.errors import NotServed
 from activities.clients.kube.cluster import Cluster

@@ -5,7 +5,7 @@ from enum import Enum
 
 from pydantic import Field
 
-from activities.api.meta import Model
+from activities.api.kubernetes.meta import Model
 from activities.clients.errors import ClusterError
 from worker.cli.cluster.clients import describe_error, is_forbidden
 from worker.cli.output.suggestions import cli

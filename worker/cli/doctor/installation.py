@@ -9,9 +9,8 @@ from temporalio.api.workflowservice.v1 import DescribeNamespaceRequest
 from temporalio.client import Client
 from temporalio.service import RPCError
 
-from activities.api.declaration import DeclaredKinds
-from activities.api.gates import install_command
-from activities.api.kinds import (
+from activities.api.children.naming import REFERENCE_LEASE, WATCHER_LEASE
+from activities.api.kubernetes.kinds import (
     CERTIFICATE,
     CONTROL_PLANE,
     KEYSTONE_APPLICATION_CREDENTIAL,
@@ -22,8 +21,9 @@ from activities.api.kinds import (
     SECRET_STORE,
     Kind,
 )
-from activities.api.naming import REFERENCE_LEASE, WATCHER_LEASE
-from activities.api.requests import DELETION_PROTECTION, is_protected
+from activities.api.orders.declaration import DeclaredKinds
+from activities.api.orders.gates import install_command
+from activities.api.orders.requests import DELETION_PROTECTION, is_protected
 from activities.clients.errors import ClusterError, NotServed
 from activities.clients.kube.cluster import Cluster
 from worker.checks import observe_lease_renewal

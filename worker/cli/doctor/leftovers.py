@@ -11,15 +11,15 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
 from typing import NamedTuple
 
-from activities.api.controlplane import ControlPlane
-from activities.api.declaration import DeclaredKinds, OrderKind
-from activities.api.kinds import BROKER_VHOST, KEYSTONE_SERVICE, KORC_GROUP, LEASE, SECRET, Kind
-from activities.api.meta import Meta
-from activities.api.naming import ownership_labels
-from activities.api.order import OrderRef, holder_identity
-from activities.api.origin import REJECTED_UID
-from activities.api.removal import ChildLocation
-from activities.api.secret import SOURCE_SECRET
+from activities.api.children.naming import ownership_labels
+from activities.api.children.removal import ChildLocation
+from activities.api.kubernetes.kinds import BROKER_VHOST, KEYSTONE_SERVICE, KORC_GROUP, LEASE, SECRET, Kind
+from activities.api.kubernetes.meta import Meta
+from activities.api.kubernetes.secret import SOURCE_SECRET
+from activities.api.orders.declaration import DeclaredKinds, OrderKind
+from activities.api.orders.identity import OrderRef, holder_identity
+from activities.api.orders.origin import REJECTED_UID
+from activities.api.planes.controlplane import ControlPlane
 from activities.clients.errors import ClusterError, NotServed
 from activities.clients.kube.cluster import Cluster, Object
 from activities.clients.kube.clusters import BadKubeconfig, Clusters, UnregisteredCluster

@@ -6,13 +6,9 @@ from datetime import UTC, datetime, timedelta
 
 from os_service_types import ServiceTypes
 
-from activities.api.child import Child
-from activities.api.conditions import PAUSED, READY
-from activities.api.controlplane import PLANE_TYPES, is_paused, parse_plane
-from activities.api.decision import parse_child
-from activities.api.declaration import DeclaredKinds, OrderKind
-from activities.api.gates import ACCESS_REVOKED
-from activities.api.kinds import (
+from activities.api.children.model import Child
+from activities.api.children.removal import ChildLocation
+from activities.api.kubernetes.kinds import (
     CONTROL_PLANE,
     KEYSTONE_CATALOG_ENTRY,
     KEYSTONE_SERVICE,
@@ -21,18 +17,23 @@ from activities.api.kinds import (
     LEASE,
     Kind,
 )
-from activities.api.lockout import LABELS, Lockout, LockoutPhase
-from activities.api.order import OrderRef
-from activities.api.removal import ChildLocation
-from activities.api.requests import RESYNC_REQUESTED
+from activities.api.orders.conditions import PAUSED, READY
+from activities.api.orders.declaration import DeclaredKinds, OrderKind
+from activities.api.orders.gates import ACCESS_REVOKED
+from activities.api.orders.identity import OrderRef
+from activities.api.orders.requests import RESYNC_REQUESTED
+from activities.api.planes.controlplane import PLANE_TYPES, is_paused, parse_plane
+from activities.api.revoke.request import LABELS, RevokePhase, RevokeRequest
+from activities.api.specs.keystoneservice import KeystoneServiceSpec
+from activities.api.specs.rabbitmqvhost import CONNECTED_USERS
+from activities.api.steps.decision import parse_child
 from activities.clients.errors import ClusterError
 from activities.clients.kube import namespaces
 from activities.clients.kube.cluster import Cluster, Object
 from activities.clients.kube.clusters import Clusters
-from activities.keystone import catalog, korc
+from activities.keystone import korc
+from activities.keystone.catalog import services as catalog
 from activities.keystone.messages import catalog_removal_instruction
-from activities.kinds.keystoneservice.spec import KeystoneServiceSpec
-from activities.kinds.rabbitmqvhost.spec import CONNECTED_USERS
 from worker.cli import consumers
 from worker.cli.cluster.clients import CliClients, is_forbidden
 from worker.cli.cluster.orders import Order, OrderList, age, conditions_of
@@ -301,8 +302,10 @@ async def check_expiry(management: Cluster, orders: Sequence[Order], registry: D
     if not endangered:
         return []
 
-    lockouts = await _read_lockouts(management)
-    expiries = sorted((at, order.ref.workflow_id) for at, order in endangered if not _is_revoked(order, lockouts))
+    revoke_requests = await _read_revoke_requests(management)
+    expiries = sorted(
+        (at, order.ref.workflow_id) for at, order in endangered if not _is_revoked(order, revoke_requests)
+    )
     warnings = []
     if expiring := [(at, name) for at, name in expiries if at > now]:
         warnings.append(_expiry_warning("credentials expire soon and have not been replaced", expiring))
@@ -320,76 +323,84 @@ def _expiry_warning(summary: str, expiries: Sequence[tuple[datetime, str]]) -> C
     return warn(AREA, text, f"{cli()} explain {first}")
 
 
-async def _read_lockouts(management: Cluster) -> list[Lockout]:
-    # Ignore errors here, because the lockout check reports them.
+async def _read_revoke_requests(management: Cluster) -> list[RevokeRequest]:
+    # Ignore errors here, because the revoke request check reports them.
     with suppress(ClusterError):
         leases = (await management.list(LEASE, labels=LABELS))["items"]
-        return list(filter(None, map(Lockout.from_lease, leases)))
+        return list(filter(None, map(RevokeRequest.from_lease, leases)))
     return []
 
 
-def _is_revoked(order: Order, lockouts: Sequence[Lockout]) -> bool:
+def _is_revoked(order: Order, revoke_requests: Sequence[RevokeRequest]) -> bool:
     plane_namespace = order.control_plane.partition("/")[0]
-    return any(lockout.revokes(plane_namespace, order.namespace, order.ref.cluster) for lockout in lockouts)
+    return any(
+        revoke_request.revokes(plane_namespace, order.namespace, order.ref.cluster)
+        for revoke_request in revoke_requests
+    )
 
 
-# -- lockouts ----------------------------------------------------------------------------------------------------------
+# -- revoke requests ---------------------------------------------------------------------------------------------------
 # Names the namespaces and orphaned orders whose access is revoked.
 
 
-async def check_lockouts(management: Cluster) -> list[Check]:
+async def check_revoke_requests(management: Cluster) -> list[Check]:
     leases = (await management.list(LEASE, labels=LABELS))["items"]
-    lockouts = [
-        lockout for lockout in map(Lockout.parse, leases) if lockout and lockout.phase is not LockoutPhase.RESTORED
+    revoke_requests = [
+        revoke_request
+        for revoke_request in map(RevokeRequest.parse, leases)
+        if revoke_request and revoke_request.phase is not RevokePhase.RESTORED
     ]
-    if not lockouts:
+    if not revoke_requests:
         return []
-    # Report only lockouts in a ControlPlane's namespace, because a tenant could forge a Lease anywhere else.
+    # Report only revoke requests in a ControlPlane's namespace, because a tenant could forge a Lease anywhere else.
     planes = (await management.list(CONTROL_PLANE))["items"]
-    # One ControlPlane name per namespace is enough, because a lockout covers all ControlPlanes in its namespace.
+    # One ControlPlane name per namespace is enough, because a revoke request covers all ControlPlanes in its namespace.
     names = {plane["metadata"]["namespace"]: plane["metadata"]["name"] for plane in planes}
     valid = []
     for raw in planes:
         with suppress(ValueError):
             valid.append(parse_plane(raw))
 
-    def has_left(lockout: Lockout) -> bool:
+    def has_left(revoke_request: RevokeRequest) -> bool:
         """True after an offboarding, in which the revocation is meant to stay."""
-        beside = (plane for plane in valid if plane.namespace == lockout.plane_namespace)
-        namespace, cluster = lockout.namespace, lockout.cluster
+        beside = (plane for plane in valid if plane.namespace == revoke_request.plane_namespace)
+        namespace, cluster = revoke_request.namespace, revoke_request.cluster
         return not any(
             plane.assignment(namespace, cluster) or (not cluster and plane.registers(namespace)) for plane in beside
         )
 
-    served = (each.of_plane(names[each.plane_namespace]) for each in lockouts if each.plane_namespace in names)
-    return [_check(lockout, has_left=has_left(lockout)) for lockout in served]
+    served = (each.of_plane(names[each.plane_namespace]) for each in revoke_requests if each.plane_namespace in names)
+    return [_check(revoke_request, has_left=has_left(revoke_request)) for revoke_request in served]
 
 
-def _check(lockout: Lockout, *, has_left: bool) -> Check:
-    tenant = qualified_namespace(lockout.namespace, lockout.cluster)
-    command = f"{cli()} revoke {tenant}" + (" --undo" if lockout.undo else "")
-    if lockout.covers_projects and not lockout.undo:
+def _check(revoke_request: RevokeRequest, *, has_left: bool) -> Check:
+    tenant = qualified_namespace(revoke_request.namespace, revoke_request.cluster)
+    command = f"{cli()} revoke {tenant}" + (" --undo" if revoke_request.undo else "")
+    if revoke_request.covers_projects and not revoke_request.undo:
         command += " --disable-projects"
-    subject = f"`{command}` was run {age(lockout.since)} ago for the ControlPlanes in {lockout.plane_namespace}"
-    details = f"run the command again for details: {command}{lockout.plane_option}"
-    to_restore = f"to restore access: {with_cluster_options(lockout.undo_command)}"
-    if lockout.order_ref:
-        action = "restoration" if lockout.undo else "revocation"
-        subject = f"the automatic {action} for {lockout.order_ref.workflow_id} began {age(lockout.requested)} ago"
+    subject = (
+        f"`{command}` was run {age(revoke_request.since)} ago for the ControlPlanes in {revoke_request.plane_namespace}"
+    )
+    details = f"run the command again for details: {command}{revoke_request.plane_option}"
+    to_restore = f"to restore access: {with_cluster_options(revoke_request.undo_command)}"
+    if revoke_request.order_ref:
+        action = "restoration" if revoke_request.undo else "revocation"
+        order = revoke_request.order_ref.workflow_id
+        subject = f"the automatic {action} for {order} began {age(revoke_request.requested)} ago"
         details = "check the worker's log, and that the ControlPlane is not paused"
         to_restore = 'follow "Clean up after a removed finalizer" in docs/how-to/deletions.md, or unpause the order'
-    if lockout.report is None:
+    if revoke_request.report is None:
         return warn(AREA, f"{subject}, but no worker has responded", "check the watcher and worker logs")
-    left = [f"{access.order} ({access.what})" for access in lockout.report.accesses if not access.done]
-    problem = lockout.report.trouble or join_truncated(left)
-    if not problem and lockout.phase is LockoutPhase.TAKING:
+    left = [f"{access.order} ({access.what})" for access in revoke_request.report.accesses if not access.done]
+    problem = revoke_request.report.trouble or join_truncated(left)
+    if not problem and revoke_request.phase is RevokePhase.TAKING:
         # The report has no entries until the worker's first pass has finished.
         problem = "the worker has started, and has not reported a result yet"
     if problem:
         return warn(AREA, f"{subject}, but is not complete: {problem}", details)
-    if lockout.undo:
+    if revoke_request.undo:
         return ok(AREA, f"{subject}, and access is being restored")
-    if has_left and not lockout.order:
+    if has_left and not revoke_request.order:
         return ok(AREA, f"{subject}, the provisioned access is revoked, and the namespace is no longer assigned")
     return warn(AREA, f"{subject}, and the provisioned access is revoked", to_restore)
 

@@ -8,7 +8,14 @@ from typing import Any
 
 import yaml
 
-from activities.api.kinds import CLUSTER_SECRET_STORE, DATABASE, KORC_GROUP, SECRET_STORE, VAULT_DYNAMIC_SECRET, Kind
+from activities.api.kubernetes.kinds import (
+    CLUSTER_SECRET_STORE,
+    DATABASE,
+    KORC_GROUP,
+    SECRET_STORE,
+    VAULT_DYNAMIC_SECRET,
+    Kind,
+)
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import ACCESS_REVIEW, Cluster, Object
 from worker.cli import FILES

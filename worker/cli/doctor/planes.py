@@ -7,14 +7,15 @@ from collections.abc import Sequence
 from contextlib import closing, suppress
 from datetime import datetime, timedelta
 
-from activities.api import conditions, gates, probed_login
-from activities.api.controlplane import ADMIN_CREDENTIAL_READY, DB_CREDENTIALS_READY, ControlPlane
-from activities.api.decision import parse_child
-from activities.api.kinds import CERTIFICATE, CONTROL_PLANE, KORC_DOMAIN, KORC_ROLE, MARIADB, SECRET
-from activities.api.meta import find_condition
-from activities.api.openbao import CLIENT, ONBOARDING
-from activities.api.prefixes import is_prefix
-from activities.api.secret import decode_secret_data
+from activities.api.kubernetes.kinds import CERTIFICATE, CONTROL_PLANE, KORC_DOMAIN, KORC_ROLE, MARIADB, SECRET
+from activities.api.kubernetes.meta import find_condition
+from activities.api.kubernetes.secret import decode_secret_data
+from activities.api.orders import conditions, gates
+from activities.api.planes import probed_login
+from activities.api.planes.controlplane import ADMIN_CREDENTIAL_READY, DB_CREDENTIALS_READY, ControlPlane
+from activities.api.planes.openbao import CLIENT, ONBOARDING
+from activities.api.planes.prefixes import is_prefix
+from activities.api.steps.decision import parse_child
 from activities.clients.errors import ClusterError, NotServed
 from activities.clients.kube.cluster import Cluster, Object
 from activities.clients.kube.clusters import BadKubeconfig, Clusters, UnregisteredCluster

@@ -11,11 +11,11 @@ from urllib.parse import urlsplit
 
 import aiohttp
 
-from activities.api import gates
-from activities.api.controlplane import ControlPlane
-from activities.api.kinds import SECRET_STORE, STORE_KINDS
-from activities.api.meta import find_condition
-from activities.api.openbao import TENANT_STORE
+from activities.api.kubernetes.kinds import SECRET_STORE, STORE_KINDS
+from activities.api.kubernetes.meta import find_condition
+from activities.api.orders import gates
+from activities.api.planes.controlplane import ControlPlane
+from activities.api.planes.openbao import TENANT_STORE
 from activities.clients.errors import NotServed, OpenBaoError
 from activities.clients.kube.cluster import Cluster, Object
 from activities.clients.openbao.stores import openbao_address_or_default

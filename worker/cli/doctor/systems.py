@@ -7,9 +7,10 @@ that its plane refuses would not be helped by installing anything.
 from collections.abc import Callable, Collection, Sequence
 from typing import NamedTuple
 
-from activities.api import gates, kinds
-from activities.api.controlplane import ControlPlane
-from activities.api.kinds import Kind
+from activities.api.kubernetes import kinds
+from activities.api.kubernetes.kinds import Kind
+from activities.api.orders import gates
+from activities.api.planes.controlplane import ControlPlane
 from activities.keystone import role_assignment
 from worker.cli.cluster.orders import Order
 from worker.cli.doctor.check import Check, CheckState, fail, warn

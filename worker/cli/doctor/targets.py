@@ -10,8 +10,8 @@ from collections.abc import Sequence
 from contextlib import suppress
 from itertools import combinations
 
-from activities.api.controlplane import ControlPlane
-from activities.api.declaration import DeclaredKinds
+from activities.api.orders.declaration import DeclaredKinds
+from activities.api.planes.controlplane import ControlPlane
 from activities.clients.errors import ClusterError
 from activities.clients.kube import namespaces
 from activities.clients.kube.cluster import Cluster

@@ -14,11 +14,11 @@ from temporalio.api.workflowservice.v1 import DescribeNamespaceRequest, GetSyste
 from temporalio.client import Client, WorkflowExecutionDescription, WorkflowExecutionStatus, WorkflowQueryFailedError
 from temporalio.service import RPCError, RPCStatusCode
 
-from activities.api import search
-from activities.api.kinds import CONTROL_PLANE
-from activities.api.order import OrderRef
+from activities.api.kubernetes.kinds import CONTROL_PLANE
+from activities.api.orders.identity import OrderRef
+from activities.api.temporal import search
 from activities.clients.encryption import CannotOpen
-from activities.lockout import contract
+from activities.revoke import contract
 from worker.cli.arguments import MANAGEMENT
 from worker.cli.cluster.clients import CommandLineSettings
 from worker.cli.cluster.orders import TARGETS, Order, OrderList, age, missed_turn
@@ -33,7 +33,7 @@ AREA = "temporal"
 _YOUNG = timedelta(seconds=20)
 """A younger order may have no run yet, or its run may not be in visibility yet."""
 _OPEN = f'ExecutionStatus = "Running" AND WorkflowType != "{contract.WORKFLOW}" AND TaskQueue = "{{}}"'
-"""Selects the open runs of orders and planes. A lockout's run has no order, and answers no query."""
+"""Selects the open runs of orders and planes. A revoke request's run has no order, and answers no query."""
 _OF_ONE_WORKFLOW = (RPCStatusCode.INVALID_ARGUMENT, RPCStatusCode.INTERNAL, RPCStatusCode.DATA_LOSS)
 _NAMED_RUNS = 5
 _LATELY = timedelta(minutes=2)

@@ -3,8 +3,8 @@
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 
-from activities.api.kinds import CONTROL_PLANE, LEASE
-from activities.api.naming import WATCHER_LEASE
+from activities.api.children.naming import WATCHER_LEASE
+from activities.api.kubernetes.kinds import CONTROL_PLANE, LEASE
 from activities.clients.errors import ClusterError
 from activities.clients.kube.clusters import Clusters
 from worker.cli.arguments import MANAGEMENT

@@ -11,10 +11,11 @@ from datetime import datetime
 
 from pydantic import Field
 
-from activities.api.child import Child
-from activities.api.decision import parse_child
-from activities.api.declaration import OrderKind
-from activities.api.kinds import (
+from activities.api.children.model import Child
+from activities.api.children.naming import LABEL_LIMIT
+from activities.api.children.ownership import OwnershipMarks
+from activities.api.children.removal import ChildLocation
+from activities.api.kubernetes.kinds import (
     EXTERNAL_SECRET,
     KORC_GROUP,
     KORC_PROJECT,
@@ -23,16 +24,16 @@ from activities.api.kinds import (
     VAULT_DYNAMIC_SECRET,
     Kind,
 )
-from activities.api.meta import Meta, Model, find_condition
-from activities.api.naming import LABEL_LIMIT
-from activities.api.order import OrderRef, holder_identity
-from activities.api.ownership import OwnershipMarks
-from activities.api.removal import ChildLocation
-from activities.api.times import rfc3339
+from activities.api.kubernetes.meta import Meta, Model, find_condition
+from activities.api.orders.declaration import OrderKind
+from activities.api.orders.identity import OrderRef, holder_identity
+from activities.api.steps.decision import parse_child
+from activities.api.text.times import rfc3339
 from activities.clients.errors import NotServed
 from activities.clients.kube.cluster import Cluster, Object
 from activities.delivery.secret import delivered_name
-from activities.keystone import findings, korc, projects
+from activities.keystone import korc, projects
+from activities.keystone.lookups import findings
 from worker.cli.arguments import MANAGEMENT
 from worker.cli.cluster.clients import describe_error, is_forbidden
 

@@ -5,13 +5,13 @@ from datetime import UTC, datetime
 
 from rich.console import Console
 
-from activities.api.commands import command_spans
-from activities.api.conditions import NOT_ALL_READY, READY
-from activities.api.kinds import CONTROL_PLANE
-from activities.api.order import OrderRef
-from activities.api.plane_spec import describe_quotas
-from activities.api.rotation import CredentialDates
-from activities.api.verdict import DELETING
+from activities.api.kubernetes.kinds import CONTROL_PLANE
+from activities.api.orders.conditions import NOT_ALL_READY, READY
+from activities.api.orders.identity import OrderRef
+from activities.api.orders.rotation import CredentialDates
+from activities.api.orders.verdict import DELETING
+from activities.api.planes.plane_spec import describe_quotas
+from activities.api.text.commands import command_spans
 from worker.cli.arguments import MANAGEMENT
 from worker.cli.cluster import orders
 from worker.cli.cluster.clients import CliClients

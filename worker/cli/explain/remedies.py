@@ -9,8 +9,8 @@ from importlib import resources
 
 import yaml
 
-from activities.api.order import OrderRef
-from activities.api.origin import EARLIER_NAMESPACE
+from activities.api.orders.identity import OrderRef
+from activities.api.orders.origin import EARLIER_NAMESPACE
 from activities.delivery.secret import POLICY_ADVICE
 from worker.cli import FILES
 from worker.cli.output.names import qualified_namespace

@@ -10,15 +10,13 @@ from datetime import UTC, datetime
 
 from pydantic import Field
 
-from activities.api.controlplane import ControlPlane, parse_plane_without_entries
-from activities.api.declaration import OrderKind
-from activities.api.kinds import (
-    CONTROL_PLANE,
-)
-from activities.api.meta import Condition, Model
-from activities.api.order import OrderRef, plane_of
-from activities.api.removal import ChildLocation
-from activities.api.rotation import CredentialDates, credential_of
+from activities.api.children.removal import ChildLocation
+from activities.api.kubernetes.kinds import CONTROL_PLANE
+from activities.api.kubernetes.meta import Condition, Model
+from activities.api.orders.declaration import OrderKind
+from activities.api.orders.identity import OrderRef, plane_of
+from activities.api.orders.rotation import CredentialDates, credential_of
+from activities.api.planes.controlplane import ControlPlane, parse_plane_without_entries
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster, Object
 from activities.clients.kube.clusters import Clusters

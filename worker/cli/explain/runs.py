@@ -19,7 +19,7 @@ from temporalio.client import Client
 from temporalio.exceptions import ApplicationError
 from temporalio.service import RPCError, RPCStatusCode
 
-from activities.api.meta import Model
+from activities.api.kubernetes.meta import Model
 from worker.runtime import failing_runs
 
 _FIRST_STEPS = ("admit", "examine")

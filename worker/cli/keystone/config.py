@@ -15,7 +15,7 @@ from openstack.config import OpenStackConfig
 from openstack.config.cloud_region import CloudRegion
 from openstack.exceptions import ConfigException
 
-from activities.api.documents import SPECIAL_SPACE, LimitedDecoder, LimitedLoader, TooComplex, describe_mistake
+from activities.api.text.documents import SPECIAL_SPACE, LimitedDecoder, LimitedLoader, TooComplex, describe_mistake
 from activities.clients import text_files
 from activities.clients.openstack.authentication import AUTH_FIELDS, default_domains
 from worker.cli.keystone import ca_bundle

@@ -1,6 +1,6 @@
 """The Keystone roles whose permissions reach beyond the project on which they are granted."""
 
-from activities.api.naming import keystone_name_key
+from activities.api.children.naming import keystone_name_key
 
 _PRIVILEGED = ("admin", "service")
 

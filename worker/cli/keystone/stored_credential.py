@@ -9,11 +9,11 @@ from tempfile import NamedTemporaryFile
 import yaml
 from keystoneauth1.session import Session
 
-from activities.api import probed_login
-from activities.api.controlplane import ControlPlane
-from activities.api.documents import LimitedLoader, TooComplex
-from activities.api.kinds import LEASE, SECRET
-from activities.api.secret import decode_secret_data
+from activities.api.kubernetes.kinds import LEASE, SECRET
+from activities.api.kubernetes.secret import decode_secret_data
+from activities.api.planes import probed_login
+from activities.api.planes.controlplane import ControlPlane
+from activities.api.text.documents import LimitedLoader, TooComplex
 from activities.clients.kube.cluster import Cluster
 from activities.keystone.logins.clouds import CACERT, DOCUMENT
 from worker.cli.keystone import config, login

@@ -7,8 +7,8 @@ from functools import partial
 
 from rich.console import Console
 
-from activities.api.meta import Model
-from activities.api.order import OrderRef
+from activities.api.kubernetes.meta import Model
+from activities.api.orders.identity import OrderRef
 from activities.clients.kube.cluster import Cluster
 from activities.clients.kube.clusters import Clusters
 from worker.cli.arguments import MANAGEMENT, Selection

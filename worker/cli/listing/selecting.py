@@ -2,8 +2,8 @@
 
 from dataclasses import dataclass
 
-from activities.api import gates
-from activities.api.kinds import CONTROL_PLANE, Kind
+from activities.api.kubernetes.kinds import CONTROL_PLANE, Kind
+from activities.api.orders import gates
 from worker.cli.arguments import MANAGEMENT, Selection
 from worker.cli.cluster import orders
 from worker.cli.cluster.clients import CliClients, CommandLineSettings

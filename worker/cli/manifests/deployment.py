@@ -7,9 +7,9 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from urllib.parse import urlsplit
 
-from activities.api.secret import secret_name
+from activities.api.kubernetes.secret import secret_name
+from activities.api.specs.mariadbdatabase import can_be_granted
 from activities.clients.kube.cluster import Object
-from activities.kinds.mariadbdatabase.spec import can_be_granted
 from worker.cli.manifests.service import Service, orders, similar_type, type_of_project
 
 # -- --env -------------------------------------------------------------------------------------------------------------

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import yaml
 
-from activities.api.kinds import CONTROL_PLANE, Kind
+from activities.api.kubernetes.kinds import CONTROL_PLANE, Kind
 from activities.clients.kube.cluster import Object
 from worker.cli import FILES
 from worker.cli.manifests import printing

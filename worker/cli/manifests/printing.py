@@ -7,9 +7,9 @@ from pathlib import Path
 
 import yaml
 
-from activities.api import kinds
-from activities.api.kinds import Kind
-from activities.api.requests import DELETION_PROTECTION
+from activities.api.kubernetes import kinds
+from activities.api.kubernetes.kinds import Kind
+from activities.api.orders.requests import DELETION_PROTECTION
 from activities.clients.errors import ClusterError, NotServed
 from activities.clients.kube.cluster import Cluster, Object
 from activities.clients.kube.kubeconfig import BadKubeconfig

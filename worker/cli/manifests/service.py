@@ -7,8 +7,8 @@ from pathlib import PurePosixPath
 
 from os_service_types import ServiceTypes
 
-from activities.api import kinds
-from activities.api.secret import ENV, URL
+from activities.api.kubernetes import kinds
+from activities.api.kubernetes.secret import ENV, URL
 from activities.clients.kube.cluster import Object
 from worker.cli.manifests import printing
 

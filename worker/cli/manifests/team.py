@@ -4,9 +4,9 @@ import re
 from collections.abc import Sequence
 from pathlib import Path
 
-from activities.api import kinds
-from activities.api.kinds import Kind
-from activities.api.naming import LABEL_LIMIT
+from activities.api.children.naming import LABEL_LIMIT
+from activities.api.kubernetes import kinds
+from activities.api.kubernetes.kinds import Kind
 from activities.clients.kube.cluster import Object
 from worker.cli.arguments import GroupName
 from worker.cli.manifests import printing

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 import click
 
-from activities.api.commands import on_one_line
+from activities.api.text.commands import on_one_line
 
 
 class CommandError(click.ClickException):

@@ -16,7 +16,7 @@ from pydantic import BaseModel
 from rich.console import Console
 from rich.text import Text
 
-from activities.api.commands import CONTROL_CHARACTERS, command_spans, on_one_line
+from activities.api.text.commands import CONTROL_CHARACTERS, command_spans, on_one_line
 from worker.cli.output import yaml_text
 from worker.cli.output.errors import error_fields
 

@@ -12,16 +12,16 @@ from typing import Any, NamedTuple
 
 from pydantic import Field
 
-from activities.api import lockout as lockouts
-from activities.api.commands import on_one_line
-from activities.api.controlplane import MOST_NAMESPACES, ControlPlane, parse_plane
-from activities.api.kinds import CONTROL_PLANE, LEASE, NAMESPACE
-from activities.api.meta import Model
-from activities.api.naming import keystone_name_key
-from activities.api.prefixes import is_prefix
+from activities.api.children.naming import keystone_name_key
+from activities.api.kubernetes.kinds import CONTROL_PLANE, LEASE, NAMESPACE
+from activities.api.kubernetes.meta import Model
+from activities.api.planes.controlplane import MOST_NAMESPACES, ControlPlane, parse_plane
+from activities.api.planes.prefixes import is_prefix
+from activities.api.revoke import request as revoke_requests
+from activities.api.text.commands import on_one_line
 from activities.clients.errors import ClusterError, Conflict
 from activities.clients.kube.cluster import Cluster, Object
-from activities.keystone.adoption import is_order_tag
+from activities.keystone.children.adoption import is_order_tag
 from activities.keystone.projects import allowed_project_named, is_reserved, override_name
 from activities.kinds.controlplane.eligibility import has_only_infrastructure
 from worker.cli.arguments import Assignment, ProjectName, Quota
@@ -357,12 +357,12 @@ async def _revoked_places(target: _EditTarget, assignments: Sequence[Assignment]
     """Warns about each of these namespaces whose access is revoked, if the user may list the revocations."""
     places = {(assignment.namespace, assignment.cluster) for assignment in assignments}
     with suppress(ClusterError):
-        leases = (await target.management.list(LEASE, target.namespace, labels=lockouts.LABELS))["items"]
+        leases = (await target.management.list(LEASE, target.namespace, labels=revoke_requests.LABELS))["items"]
         return [
             f"warning: the access of {qualified_namespace(each.namespace, each.cluster)} is still revoked, so its"
             f" orders get nothing. `{with_cluster_options(each.of_plane(target.name).undo_command)}`"
             " restores it, also for earlier orders"
-            for each in map(lockouts.Lockout.parse, leases)
+            for each in map(revoke_requests.RevokeRequest.parse, leases)
             if each and not (each.undo or each.order) and (each.namespace, each.cluster) in places
         ]
     return []

@@ -7,10 +7,10 @@ from dataclasses import dataclass, field
 from enum import Enum
 from typing import Any
 
-from activities.api.controlplane import DEFAULT_DOMAIN
-from activities.api.meta import Model
-from activities.api.naming import keystone_name_key
-from activities.api.prefixes import matching_entry_names
+from activities.api.children.naming import keystone_name_key
+from activities.api.kubernetes.meta import Model
+from activities.api.planes.controlplane import DEFAULT_DOMAIN
+from activities.api.planes.prefixes import matching_entry_names
 from worker.cli.arguments import Assignment, GroupName, ProjectName
 from worker.cli.output.errors import CommandError
 from worker.cli.output.names import qualified_namespace

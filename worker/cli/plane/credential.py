@@ -9,7 +9,7 @@ from typing import Any
 
 import yaml
 
-from activities.api.documents import LimitedLoader, TooComplex
+from activities.api.text.documents import LimitedLoader, TooComplex
 from activities.keystone.logins import clouds
 from worker.cli.keystone.config import AdminCloud
 from worker.cli.keystone.login import AdminIdentity

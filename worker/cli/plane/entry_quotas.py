@@ -7,8 +7,8 @@ from collections.abc import Iterable, Iterator, Sequence
 from shlex import quote
 from typing import Any, NamedTuple
 
-from activities.api.naming import keystone_name_key
-from activities.api.plane_spec import AllowedProject, NamespaceAssignment, QuotaValues, parse_entry
+from activities.api.children.naming import keystone_name_key
+from activities.api.planes.plane_spec import AllowedProject, NamespaceAssignment, QuotaValues, parse_entry
 from activities.keystone.projects import allowed_project_named, quotas_of_project
 from worker.cli.arguments import QUOTA_SERVICES, Assignment, Quota
 from worker.cli.cluster import quota_keys

@@ -6,7 +6,7 @@ from typing import Any
 import click
 from click import Argument, Option, Parameter
 
-from activities.api.prefixes import is_prefix
+from activities.api.planes.prefixes import is_prefix
 from worker.cli import arguments, verbs
 from worker.cli.arguments import Assignment, ProjectName
 from worker.cli.plane import quotas

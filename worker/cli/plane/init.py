@@ -15,11 +15,11 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
 
-from activities.api.child import Child
-from activities.api.controlplane import ControlPlane, parse_plane_without_entries
-from activities.api.kinds import CONTROL_PLANE
-from activities.api.meta import Meta
-from activities.api.prefixes import is_prefix
+from activities.api.children.model import Child
+from activities.api.kubernetes.kinds import CONTROL_PLANE
+from activities.api.kubernetes.meta import Meta
+from activities.api.planes.controlplane import ControlPlane, parse_plane_without_entries
+from activities.api.planes.prefixes import is_prefix
 from activities.clients.kube.cluster import Object
 from activities.keystone.logins import clouds
 from activities.kinds.controlplane.logins import FILE_SECRET, password_ref

@@ -2,7 +2,7 @@
 
 from contextlib import suppress
 
-from activities.api.kinds import CONTROL_PLANE
+from activities.api.kubernetes.kinds import CONTROL_PLANE
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster, Object
 from worker.cli.output.errors import CommandError

@@ -15,14 +15,15 @@ from typing import Any, NamedTuple, cast
 from keystoneauth1.identity import v3
 from os_service_types import ServiceTypes
 
-from activities.api.child import Child
-from activities.api.controlplane import ControlPlane
-from activities.api.decision import parse_child
-from activities.api.kinds import KORC_SERVICE
-from activities.api.plane_spec import SERVICE_NAMES
+from activities.api.children.model import Child
+from activities.api.kubernetes.kinds import KORC_SERVICE
+from activities.api.planes.controlplane import ControlPlane
+from activities.api.planes.plane_spec import SERVICE_NAMES
+from activities.api.steps.decision import parse_child
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster
-from activities.keystone import ids, korc
+from activities.keystone import korc
+from activities.keystone.children import ids
 from worker.cli.cluster import assignments
 from worker.cli.keystone import ca_bundle, stored_credential
 from worker.cli.output.errors import CommandError, print_stderr

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Sequence
 from keystoneauth1.exceptions import ClientException
 from keystoneauth1.session import Session
 
-from activities.api.controlplane import ControlPlane
+from activities.api.planes.controlplane import ControlPlane
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster
 from worker.cli.arguments import Assignment

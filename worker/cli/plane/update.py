@@ -10,12 +10,12 @@ from contextlib import closing
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
-from activities.api.commands import on_one_line
-from activities.api.controlplane import ControlPlane, parse_plane_without_entries
-from activities.api.kinds import CONTROL_PLANE, SECRET
-from activities.api.naming import keystone_name_key
-from activities.api.openbao import PLANE_NAME
-from activities.api.secret import decode_value
+from activities.api.children.naming import keystone_name_key
+from activities.api.kubernetes.kinds import CONTROL_PLANE, SECRET
+from activities.api.kubernetes.secret import decode_value
+from activities.api.planes.controlplane import ControlPlane, parse_plane_without_entries
+from activities.api.planes.openbao import PLANE_NAME
+from activities.api.text.commands import on_one_line
 from activities.clients.kube.cluster import Cluster, Object
 from activities.keystone.logins import clouds
 from activities.kinds.controlplane.logins import password_ref, uses_clouds_yaml

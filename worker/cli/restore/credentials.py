@@ -12,21 +12,22 @@ from contextlib import ExitStack, closing
 from datetime import UTC, datetime
 from typing import NamedTuple
 
-from activities.api.child import Child
-from activities.api.kinds import (
+from activities.api.children.model import Child
+from activities.api.kubernetes.kinds import (
     KEYSTONE_APPLICATION_CREDENTIAL,
     KEYSTONE_SERVICE,
     KORC_APPLICATION_CREDENTIAL,
     KORC_USER,
     SECRET,
 )
-from activities.api.order import OrderRef
-from activities.api.times import rfc3339
+from activities.api.orders.identity import OrderRef
+from activities.api.text.times import rfc3339
 from activities.clients.kube.cluster import Cluster, Object
 from activities.delivery.overlap import CREDENTIAL, RESTORED
-from activities.keystone import adoption, korc
+from activities.keystone import korc
+from activities.keystone.children import adoption
+from activities.keystone.deletion.revocation import NEVER_CREATED
 from activities.keystone.logins.generations import NEWER, is_newer_than_backup
-from activities.keystone.revocation import NEVER_CREATED
 from activities.kinds.registry import ORDER_KINDS
 from worker.cli.keystone import login, stored_credential
 from worker.cli.keystone.config import AdminCloud

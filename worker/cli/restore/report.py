@@ -10,11 +10,12 @@ from itertools import count
 from rich.console import Console
 from rich.progress import MofNCompleteColumn, Progress
 
-from activities.api.child import Child
-from activities.api.decision import mention, reference_to
-from activities.api.kinds import KORC_ENDPOINT
-from activities.api.meta import Model
-from activities.keystone import adoption, ids, korc
+from activities.api.children.model import Child
+from activities.api.kubernetes.kinds import KORC_ENDPOINT
+from activities.api.kubernetes.meta import Model
+from activities.api.steps.decision import mention, reference_to
+from activities.keystone import korc
+from activities.keystone.children import adoption, ids
 from worker.cli.output import show
 from worker.cli.output.errors import print_stderr
 from worker.cli.output.suggestions import cli, with_cluster_options

@@ -5,17 +5,18 @@ from collections.abc import Callable, Sequence
 from datetime import UTC, datetime
 from functools import partial
 
-from activities.api import origin
-from activities.api.child import Child
-from activities.api.decision import parse_child
-from activities.api.kinds import CONTROL_PLANE, KORC_APPLICATION_CREDENTIAL, LEASE
-from activities.api.naming import CHECKPOINT_LEASE, WATCHER_LEASE
-from activities.api.origin import NamespaceIdentity
+from activities.api.children.model import Child
+from activities.api.children.naming import CHECKPOINT_LEASE, WATCHER_LEASE
+from activities.api.kubernetes.kinds import CONTROL_PLANE, KORC_APPLICATION_CREDENTIAL, LEASE
+from activities.api.orders import origin
+from activities.api.orders.origin import NamespaceIdentity
+from activities.api.steps.decision import parse_child
 from activities.clients.errors import ClusterError
 from activities.clients.kube import namespaces
 from activities.clients.kube.cluster import Cluster, Object
-from activities.keystone import disabling, ids
+from activities.keystone.children import ids
 from activities.kinds.registry import ORDER_KINDS
+from activities.revoke.cutoffs import disabling
 from worker.checks import observe_lease_renewal
 from worker.cli.cluster import reads
 from worker.cli.cluster.clients import CliClients, describe_error
@@ -76,7 +77,7 @@ async def _leases(cluster: Cluster, namespace: str, name: str) -> list[Object]:
 
 
 # -- namespaces --------------------------------------------------------------------------------------------------------
-# Gives the records of restored namespaces their new UIDs (`activities.api.origin`).
+# Gives the records of restored namespaces their new UIDs (`activities.api.orders.origin`).
 #
 # A restored namespace looks like any later namespace of its name. So only the records with the UID that the name had
 # last are renewed, and only if the operator has rejected no order for them. One of them must also come from the backup,

@@ -1,1 +1,1 @@
-"""`c5c3-orders revoke`: writes the request of a lockout, and waits for the worker's report."""
+"""`c5c3-orders revoke`: writes the request of `revoke`, and waits for the worker's report."""

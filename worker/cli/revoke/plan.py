@@ -6,23 +6,24 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
 
-from activities.api.child import Child
-from activities.api.controlplane import ControlPlane, parse_plane
-from activities.api.decision import parse_child
-from activities.api.declaration import DeclaredKinds
-from activities.api.kinds import CONTROL_PLANE, KORC_PROJECT, LEASE, NAMESPACE, Kind
-from activities.api.lockout import NAMESPACE_LABEL, Lockout
-from activities.api.meta import Model
-from activities.api.order import OrderRef
-from activities.api.prefixes import is_prefix, matching_entry_names
+from activities.api.children.model import Child
+from activities.api.kubernetes.kinds import CONTROL_PLANE, KORC_PROJECT, LEASE, NAMESPACE, Kind
+from activities.api.kubernetes.meta import Model
+from activities.api.orders.declaration import DeclaredKinds
+from activities.api.orders.identity import OrderRef
+from activities.api.planes.controlplane import ControlPlane, parse_plane
+from activities.api.planes.prefixes import is_prefix, matching_entry_names
+from activities.api.revoke.request import NAMESPACE_LABEL, RevokeRequest
+from activities.api.steps.decision import parse_child
 from activities.clients.errors import ClusterError, NotServed
 from activities.clients.kube.cluster import Cluster, Object
 from activities.clients.kube.clusters import BadKubeconfig, Clusters, UnregisteredCluster
 from activities.clients.kube.other_planes import list_in_plane_namespaces
 from activities.engine.cluster_names import ClusterNames
-from activities.keystone import adoption, cutoffs
+from activities.keystone.children import adoption
 from activities.keystone.projects import imported_id
-from activities.lockout.owners import find_orders
+from activities.revoke.cutoffs import keystone_decisions
+from activities.revoke.orders import find_orders
 from worker.cli.arguments import MANAGEMENT
 from worker.cli.cluster.clients import describe_error
 from worker.cli.output.errors import CommandError, print_stderr
@@ -51,7 +52,7 @@ class Project(Model):
 
     @property
     def title(self) -> str:
-        return cutoffs.title(self.name)
+        return keystone_decisions.title(self.name)
 
     @property
     def side_effect(self) -> str:
@@ -80,21 +81,21 @@ async def read_projects(
         elif not is_own:
             others.append((order, child))
 
-    made_ids = {child.status.id for _, child in own if cutoffs.is_created_by_order(child)}
+    made_ids = {child.status.id for _, child in own if keystone_decisions.is_created_by_order(child)}
     tenants = {qualified_namespace(order.namespace, order.cluster) for order, _ in own}
     found = []
     for order, child in own:
         title = f"{order.kind} {order.name}"
         project_id = _id_of(child)
-        if cutoffs.is_created_by_order(child):
+        if keystone_decisions.is_created_by_order(child):
             users = {
                 qualified_namespace(other.namespace, other.cluster)
                 for other, its in others
                 if _id_of(its) == project_id
             }
             name = adoption.name_of(child)
-            locked_out = tuple(sorted(users - tenants))
-            found.append(Project(order=title, name=name, id=project_id, made=True, also_locks_out=locked_out))
+            revoked = tuple(sorted(users - tenants))
+            found.append(Project(order=title, name=name, id=project_id, made=True, also_locks_out=revoked))
         elif project_id not in made_ids:
             name = str(child.status.resource.get("name") or project_id)
             found.append(Project(order=title, name=name, id=project_id, made=False))
@@ -125,12 +126,12 @@ def _orders_of_project(child: Child, registry: DeclaredKinds) -> Iterator[OrderR
     """Yields the order whose project the child stands for. A probe has no such order."""
     for kind in registry:
         order = kind.labelled_order(child.metadata.labels)
-        if order and child.metadata.name == kind.marks(order, "").prefix + cutoffs.SUFFIX:
+        if order and child.metadata.name == kind.marks(order, "").prefix + keystone_decisions.SUFFIX:
             yield order
 
 
 # -- orders ------------------------------------------------------------------------------------------------------------
-# Finds the planes from which a namespace has access, and the orders that a lockout would act on.
+# Finds the planes from which a namespace has access, and the orders that a revoke request would act on.
 #
 # The orders come from their children's labels, as they do in the worker. So a target cluster is read only to check the
 # name of a namespace that has no children and that only a prefix allows.
@@ -140,15 +141,15 @@ def _orders_of_project(child: Child, registry: DeclaredKinds) -> Iterator[OrderR
 class RevokePlan:
     """What `revoke` will do in one namespace that has ControlPlanes.
 
-    request   the lockout to write
-    recorded  the lockout that is there already
+    request   the revoke request to write
+    recorded  the revoke request that is there already
     orders    the orders that have children there
     projects  the projects of those orders, if the request is to disable them
     unlisted  the error of each kind of children that could not be listed, so that `orders` may be incomplete
     """
 
-    request: Lockout
-    recorded: Lockout | None
+    request: RevokeRequest
+    recorded: RevokeRequest | None
     planes: tuple[ControlPlane, ...]
     orders: tuple[OrderRef, ...]
     projects: tuple[Project, ...]
@@ -194,12 +195,16 @@ async def plan_revocation(
     # Tenants can forge a Lease, so trust only those in a ControlPlane's namespace or in the namespace that the user
     # named.
     trusted = {named_namespace, *(other.namespace for other in planes)}
-    lockouts = [
-        lockout
-        for lockout in map(Lockout.from_lease, leases["items"])
-        if lockout and lockout.plane_namespace in trusted
+    revoke_requests = [
+        revoke_request
+        for revoke_request in map(RevokeRequest.from_lease, leases["items"])
+        if revoke_request and revoke_request.plane_namespace in trusted
     ]
-    recorded = {lockout.plane_namespace: lockout for lockout in lockouts if lockout.cluster == cluster}
+    recorded = {
+        revoke_request.plane_namespace: revoke_request
+        for revoke_request in revoke_requests
+        if revoke_request.cluster == cluster
+    }
 
     plane_namespaces = {other.namespace for other in planes if plane in ("", other.key, other.metadata.name)}
     if named_namespace:
@@ -216,7 +221,7 @@ async def plan_revocation(
         # Keep the original timestamp if the same request is repeated.
         since = before.since if before and before.undo == undo else now
         has_disabled_projects = before is not None and before.is_closed and before.covers_projects
-        request = Lockout(
+        request = RevokeRequest(
             plane_namespace=plane_namespace,
             namespace=namespace,
             cluster=cluster,
@@ -227,7 +232,7 @@ async def plan_revocation(
             other_names=await _other_names(cluster_names, plane_namespace, namespace, cluster),
         )
         if undo and not (before and before.is_closed):
-            _reject_undo_under_other_name(request, lockouts)
+            _reject_undo_under_other_name(request, revoke_requests)
         beside = tuple(other for other in planes if other.namespace == plane_namespace)
         searches = [find_orders(management, kind, request, with_traces=False) for kind in registry]
         by_kind = await asyncio.gather(*searches)
@@ -240,7 +245,7 @@ async def plan_revocation(
             projects = await read_projects(management, registry, plane_namespace, orders)
         all_plans.append(RevokePlan(request, before, beside, orders, projects, unlisted))
     if not any(plan.applies or plan.prefixes for plan in all_plans):
-        message = _unknown_namespace_message(namespace, cluster, planes, lockouts)
+        message = _unknown_namespace_message(namespace, cluster, planes, revoke_requests)
         if hidden := sorted({kind.kind for plan in all_plans for kind in plan.unlisted}):
             message += f" If the name is correct, try again once these kinds can be listed: {', '.join(hidden)}."
         raise CommandError(message)
@@ -253,14 +258,14 @@ async def plan_revocation(
     return applying
 
 
-def _reject_undo_under_other_name(request: Lockout, lockouts: Sequence[Lockout]) -> None:
+def _reject_undo_under_other_name(request: RevokeRequest, revoke_requests: Sequence[RevokeRequest]) -> None:
     """Raises CommandError if the namespace was revoked under another name of its cluster, which has its own Lease."""
-    for lockout in lockouts:
-        is_beside = lockout.plane_namespace == request.plane_namespace
-        if is_beside and lockout.is_closed and lockout.cluster in request.other_names:
+    for revoke_request in revoke_requests:
+        is_beside = revoke_request.plane_namespace == request.plane_namespace
+        if is_beside and revoke_request.is_closed and revoke_request.cluster in request.other_names:
             raise CommandError(
-                f"nothing was changed: the namespace was revoked under the cluster name {lockout.cluster}. To restore"
-                f" its access, run `{with_cluster_options(lockout.undo_command)}`."
+                f"nothing was changed: the namespace was revoked under the cluster name {revoke_request.cluster}. To"
+                f" restore its access, run `{with_cluster_options(revoke_request.undo_command)}`."
             )
 
 
@@ -306,17 +311,17 @@ def _assigned_clusters(plane: ControlPlane, namespace: str) -> set[str]:
     return {entry.target_cluster_ref.name for entry in plane.spec.namespace_assignments if entry.namespace in names}
 
 
-def _allows_namespace(plane: ControlPlane, lockout: Lockout) -> bool:
-    may_register = not lockout.cluster and plane.registers(lockout.namespace)
-    return may_register or plane.entry_named(lockout.namespace, lockout.cluster) is not None
+def _allows_namespace(plane: ControlPlane, revoke_request: RevokeRequest) -> bool:
+    may_register = not revoke_request.cluster and plane.registers(revoke_request.namespace)
+    return may_register or plane.entry_named(revoke_request.namespace, revoke_request.cluster) is not None
 
 
 def _unknown_namespace_message(
-    namespace: str, cluster: str, planes: Sequence[ControlPlane], lockouts: Sequence[Lockout]
+    namespace: str, cluster: str, planes: Sequence[ControlPlane], revoke_requests: Sequence[RevokeRequest]
 ) -> str:
     """Returns the error for a namespace without access, with a hint at the typing error."""
     known = {entry.place for plane in planes for entry in plane.spec.namespace_assignments}
-    known.update((lockout.namespace, lockout.cluster) for lockout in lockouts)
+    known.update((revoke_request.namespace, revoke_request.cluster) for revoke_request in revoke_requests)
     known.update((name, "") for plane in planes for name in plane.spec.korc.service_registrations.allowed_namespaces)
     known.discard((namespace, cluster))
     typed = qualified_namespace(namespace, cluster)

@@ -13,11 +13,11 @@ from dataclasses import dataclass, replace
 
 from rich.text import Text
 
-from activities.api.commands import on_one_line
-from activities.api.declaration import DeclaredKinds, cutoffs_for
-from activities.api.kinds import KORC_PROJECT, LEASE, MARIADB_DATABASE
-from activities.api.lockout import WHOLE_ORDER, AccessEntry, Lockout, LockoutPhase
-from activities.api.meta import Model
+from activities.api.kubernetes.kinds import KORC_PROJECT, LEASE, MARIADB_DATABASE
+from activities.api.kubernetes.meta import Model
+from activities.api.orders.declaration import DeclaredKinds, cutoffs_for
+from activities.api.revoke.request import WHOLE_ORDER, AccessEntry, RevokePhase, RevokeRequest
+from activities.api.text.commands import on_one_line
 from activities.clients.errors import ClusterError, Conflict
 from activities.clients.kube.cluster import Cluster
 from worker.cli.arguments import MANAGEMENT
@@ -50,7 +50,7 @@ _EVENTS = "Scheduled events in the tenant's database schemas keep running."
 _DELETIONS = "The tenant can delete its orders, and with them its data, until you remove its RoleBindings."
 
 
-class LockoutOutcome(Model):
+class RevokeOutcome(Model):
     """How far the request has got in one namespace that has ControlPlanes.
 
     answered  a worker has reported on the request
@@ -60,7 +60,7 @@ class LockoutOutcome(Model):
     """
 
     plane_namespace: str
-    phase: LockoutPhase
+    phase: RevokePhase
     answered: bool = False
     accesses: tuple[AccessEntry, ...] = ()
     omitted: int = 0
@@ -79,21 +79,21 @@ class RevokeResult(Model):
     cluster: str
     undo: bool
     complete: bool
-    lockouts: tuple[LockoutOutcome, ...]
+    lockouts: tuple[RevokeOutcome, ...]
     stays: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)
-class _LockoutRequest:
+class _SubmittedRequest:
     """A plan's request, as it was read last. `failure` is why the command has stopped following it."""
 
     plan: RevokePlan
-    lockout: Lockout
+    revoke_request: RevokeRequest
     failure: str = ""
 
     @property
     def is_open(self) -> bool:
-        return not (self.failure or self.lockout.is_settled)
+        return not (self.failure or self.revoke_request.is_settled)
 
 
 async def run(
@@ -123,8 +123,8 @@ async def run(
         if not yes:
             _confirm()
 
-    requests = [await _request_lockout(management, plan) for plan in plans]
-    requests = await _wait_for_lockouts(management, requests, timeout)
+    requests = [await _request_revoke(management, plan) for plan in plans]
+    requests = await _wait_for_requests(management, requests, timeout)
     outcomes = tuple(map(_outcome, requests))
     result = RevokeResult(
         namespace=namespace,
@@ -181,16 +181,16 @@ def _confirm() -> None:
         raise CommandError("nothing was changed")
 
 
-async def _request_lockout(management: Cluster, plan: RevokePlan) -> _LockoutRequest:
+async def _request_revoke(management: Cluster, plan: RevokePlan) -> _SubmittedRequest:
     try:
-        lockout = await _write_lease(management, plan)
+        revoke_request = await _write_lease(management, plan)
     except ClusterError as error:
-        return _LockoutRequest(plan, plan.request, f"the request could not be recorded: {describe_error(error)}")
-    return _LockoutRequest(plan, lockout, "" if plan.planes else _NO_PLANE)
+        return _SubmittedRequest(plan, plan.request, f"the request could not be recorded: {describe_error(error)}")
+    return _SubmittedRequest(plan, revoke_request, "" if plan.planes else _NO_PLANE)
 
 
-async def _write_lease(management: Cluster, plan: RevokePlan) -> Lockout:
-    """Writes the request as a Lease, and returns the lockout to follow."""
+async def _write_lease(management: Cluster, plan: RevokePlan) -> RevokeRequest:
+    """Writes the request as a Lease, and returns the revoke request to follow."""
     request = plan.request
     recorded = plan.recorded
     if recorded and recorded.undo and request.undo:
@@ -212,69 +212,70 @@ async def _write_lease(management: Cluster, plan: RevokePlan) -> Lockout:
     return request
 
 
-async def _wait_for_lockouts(
-    management: Cluster, requests: list[_LockoutRequest], timeout: float
-) -> list[_LockoutRequest]:
-    """Polls the lockouts until the worker has finished all, or until the timeout. Returns their last state."""
+async def _wait_for_requests(
+    management: Cluster, requests: list[_SubmittedRequest], timeout: float
+) -> list[_SubmittedRequest]:
+    """Polls the revoke requests until the worker has finished all, or until the timeout. Returns their last state."""
     started_at = time.monotonic()
     warned = False
     while any(request.is_open for request in requests) and time.monotonic() - started_at < timeout:
         await asyncio.sleep(_POLL_SECONDS)
         requests = [await _reread(management, request) if request.is_open else request for request in requests]
-        is_unanswered = any(request.is_open and request.lockout.report is None for request in requests)
+        is_unanswered = any(request.is_open and request.revoke_request.report is None for request in requests)
         if is_unanswered and not warned and time.monotonic() - started_at > _UNANSWERED_SECONDS:
             print_stderr(f"still waiting: {with_cluster_options(_NO_WORKER)}")
             warned = True
     return requests
 
 
-async def _reread(management: Cluster, request: _LockoutRequest) -> _LockoutRequest:
-    lockout = request.lockout
+async def _reread(management: Cluster, request: _SubmittedRequest) -> _SubmittedRequest:
+    revoke_request = request.revoke_request
     try:
-        lease = await management.get(LEASE, lockout.plane_namespace, lockout.name)
+        lease = await management.get(LEASE, revoke_request.plane_namespace, revoke_request.name)
     except ClusterError as error:
         return request if error.transient else replace(request, failure=describe_error(error))
-    current = Lockout.from_lease(lease) if lease else None
+    current = RevokeRequest.from_lease(lease) if lease else None
     if current is None:
         return replace(
-            request, failure=f"Lease {lockout.name}, which recorded the request, was deleted. Run the command again"
+            request,
+            failure=f"Lease {revoke_request.name}, which recorded the request, was deleted. Run the command again",
         )
-    if current.undo != lockout.undo:
+    if current.undo != revoke_request.undo:
         other = f"{cli()} revoke --undo" if current.undo else f"{cli()} revoke"
         return replace(request, failure=f"another `{other}` has replaced this request")
-    return replace(request, lockout=current)
+    return replace(request, revoke_request=current)
 
 
-def _is_complete(outcome: LockoutOutcome) -> bool:
+def _is_complete(outcome: RevokeOutcome) -> bool:
     """True if the worker has finished without an error, and every access has ended or is back."""
-    if outcome.trouble or outcome.phase not in (LockoutPhase.TAKEN, LockoutPhase.RESTORED):
+    if outcome.trouble or outcome.phase not in (RevokePhase.TAKEN, RevokePhase.RESTORED):
         return False
     # Checking the listed entries is enough, because a truncated report lists the unfinished ones first.
     return all(access.done for access in outcome.accesses)
 
 
-def _outcome(request: _LockoutRequest) -> LockoutOutcome:
-    lockout = request.lockout
-    report = lockout.report
-    outcome = LockoutOutcome(
-        plane_namespace=lockout.plane_namespace,
-        phase=lockout.phase,
+def _outcome(request: _SubmittedRequest) -> RevokeOutcome:
+    revoke_request = request.revoke_request
+    report = revoke_request.report
+    outcome = RevokeOutcome(
+        plane_namespace=revoke_request.plane_namespace,
+        phase=revoke_request.phase,
         trouble=request.failure,
         projects=request.plan.projects,
     )
     # Ignore the worker's last report after a failure, because it may be out of date.
     if report is None or request.failure:
         return outcome
-    accesses = (*report.accesses, *_unreported_projects(request.plan.projects, lockout))
+    accesses = (*report.accesses, *_unreported_projects(request.plan.projects, revoke_request))
     reported = {"answered": True, "accesses": accesses, "omitted": report.omitted, "trouble": report.trouble}
     return outcome.model_copy(update=reported)
 
 
-def _unreported_projects(projects: Sequence[Project], lockout: Lockout) -> list[AccessEntry]:
-    """Returns an entry for each project that was to be disabled, and that the finished lockout has not reported."""
-    if lockout.report is None or not lockout.is_settled or lockout.report.omitted:
+def _unreported_projects(projects: Sequence[Project], revoke_request: RevokeRequest) -> list[AccessEntry]:
+    """Returns an entry for each project that was to be disabled, and that the finished request has not reported."""
+    if revoke_request.report is None or not revoke_request.is_settled or revoke_request.report.omitted:
         return []
-    reported = {(access.order, access.what) for access in lockout.report.accesses}
+    reported = {(access.order, access.what) for access in revoke_request.report.accesses}
     message = (
         "The worker did not disable this project. Either its order has since been deleted, or the worker version is"
         " too old."
@@ -284,12 +285,12 @@ def _unreported_projects(projects: Sequence[Project], lockout: Lockout) -> list[
         for project in projects
         if project.made
         and (project.order, project.title) not in reported
-        and project.id not in lockout.disabled_projects
+        and project.id not in revoke_request.disabled_projects
     ]
 
 
 def _describe_remaining_access(plans: Sequence[RevokePlan]) -> tuple[str, ...]:
-    """Returns a sentence for each sort of access that the lockout does not end."""
+    """Returns a sentence for each sort of access that the revoke request does not end."""
     disables_projects = all(plan.request.disable_projects for plan in plans)
     projects = [project for plan in plans for project in plan.projects]
     # Collect the disabled projects of all ControlPlanes, because a project created through one may be used through
@@ -306,7 +307,9 @@ def _describe_remaining_access(plans: Sequence[RevokePlan]) -> tuple[str, ...]:
     return (*other_namespaces, *enabled, other_roles, _SHARED_ROLES, *events, _TOKENS, _DELETIONS)
 
 
-def _show(result: RevokeResult, requests: Sequence[_LockoutRequest], tenant: str, undo_options: Sequence[str]) -> None:
+def _show(
+    result: RevokeResult, requests: Sequence[_SubmittedRequest], tenant: str, undo_options: Sequence[str]
+) -> None:
     if not requests:
         print(
             f"{tenant} is not revoked. If the Lease that recorded a revocation was deleted manually, revoke"
@@ -327,7 +330,7 @@ def _show(result: RevokeResult, requests: Sequence[_LockoutRequest], tenant: str
     print("What remains:")
     for sentence in result.stays:
         print(on_one_line(f"- {sentence}"))
-    undo = with_cluster_options(requests[0].lockout.undo_command)
+    undo = with_cluster_options(requests[0].revoke_request.undo_command)
     print(on_one_line(f"To restore access: {undo} {shlex.join(undo_options)}"))
 
 
@@ -349,10 +352,10 @@ def _state(access: AccessEntry, *, undo: bool) -> str:
     return "revoked" if access.done else "not revoked"
 
 
-def _conclusion(result: RevokeResult, requests: Sequence[_LockoutRequest], tenant: str) -> str:
+def _conclusion(result: RevokeResult, requests: Sequence[_SubmittedRequest], tenant: str) -> str:
     if any(request.is_open for request in requests):
         return "Timed out. The operation continues in the background. Run the command again to wait for it."
-    if failed := [request.lockout.plane_namespace for request in requests if request.failure]:
+    if failed := [request.revoke_request.plane_namespace for request in requests if request.failure]:
         state = "was not restored" if result.undo else "may not have been revoked"
         return f"Access for {tenant} to the ControlPlanes in {', '.join(failed)} {state}."
     end = "." if result.complete else ", except as listed above."

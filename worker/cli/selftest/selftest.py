@@ -8,8 +8,8 @@ import signal
 import time
 from collections.abc import Awaitable, Callable, Sequence
 
-from activities.api.commands import on_one_line
-from activities.api.meta import Model
+from activities.api.kubernetes.meta import Model
+from activities.api.text.commands import on_one_line
 from worker.cli import credentials
 from worker.cli.act import rotate
 from worker.cli.cluster.clients import CliClients, describe_error

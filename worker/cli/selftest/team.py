@@ -9,9 +9,9 @@ from dataclasses import dataclass, field, replace
 
 from keystoneauth1.access import AccessInfoV3
 
-from activities.api import gates
-from activities.api.kinds import KEYSTONE_APPLICATION_CREDENTIAL, KORC_ROLE_ASSIGNMENT
-from activities.api.order import OrderRef
+from activities.api.kubernetes.kinds import KEYSTONE_APPLICATION_CREDENTIAL, KORC_ROLE_ASSIGNMENT
+from activities.api.orders import gates
+from activities.api.orders.identity import OrderRef
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster, Object
 from activities.keystone import projects, role_assignment

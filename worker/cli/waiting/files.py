@@ -15,8 +15,8 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 import click
 import yaml
 
-from activities.api.documents import TOO_DEEP, LimitedComposer, LimitedDecoder, TooComplex, describe_mistake
-from activities.api.kinds import Kind
+from activities.api.kubernetes.kinds import Kind
+from activities.api.text.documents import TOO_DEEP, LimitedComposer, LimitedDecoder, TooComplex, describe_mistake
 from activities.clients import text_files
 from worker.cli.arguments import SHORT_NAMES
 from worker.cli.output.errors import print_stderr

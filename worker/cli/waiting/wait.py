@@ -5,10 +5,10 @@ import time
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from activities.api.conditions import READY
-from activities.api.kinds import Kind
-from activities.api.meta import Model, find_condition
-from activities.api.order import OrderRef
+from activities.api.kubernetes.kinds import Kind
+from activities.api.kubernetes.meta import Model, find_condition
+from activities.api.orders.conditions import READY
+from activities.api.orders.identity import OrderRef
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Cluster, Object
 from worker.cli.arguments import OrderName, Selection, WaitGoal

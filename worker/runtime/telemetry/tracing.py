@@ -19,7 +19,7 @@ from temporalio.api.common.v1 import Payload
 from temporalio.converter import PayloadConverter
 from temporalio.exceptions import ApplicationError, ApplicationErrorCategory
 
-from activities.api.order import OrderRef
+from activities.api.orders.identity import OrderRef
 from worker.runtime.telemetry.tracing_workflow import HEADER, WorkflowTracing
 
 ORDER = "c5c3.order"

@@ -10,32 +10,32 @@ from datetime import UTC, datetime
 
 from temporalio.exceptions import ApplicationError
 
-from activities.api.child import Child
-from activities.api.children import REVOKED
-from activities.api.decision import Body, Decision, ObjectKey, Observed, parse_child
-from activities.api.kinds import KORC_DOMAIN, KORC_ROLE_ASSIGNMENT, KORC_USER, SECRET, STORE_KINDS
-from activities.api.payloads import StepInput
-from activities.api.rotation import CredentialStatus
-from activities.api.verdict import WAIT_SECONDS, Verdict, not_ready
+from activities.api.children.manifests import REVOKED
+from activities.api.children.model import Child
+from activities.api.kubernetes.kinds import KORC_DOMAIN, KORC_ROLE_ASSIGNMENT, KORC_USER, SECRET, STORE_KINDS
+from activities.api.orders.rotation import CredentialStatus
+from activities.api.orders.verdict import WAIT_SECONDS, Verdict, not_ready
+from activities.api.specs.keystoneservice import Account
+from activities.api.steps.decision import Body, Decision, ObjectKey, Observed, parse_child
+from activities.api.steps.payloads import StepInput
 from activities.clients.errors import ClusterError
 from activities.delivery.steps import stores
 from activities.delivery.steps.secrets import with_password
 from activities.engine.context import StepContext
 from activities.engine.projection import Projection
 from activities.engine.steps import implements, platform_step, step
+from activities.keystone.deletion.choice_of_login import LOGIN
 from activities.keystone.logins import login, passwords
 from activities.keystone.logins.clouds import describe_missing_ca, describe_unreachable_keystone
 from activities.keystone.logins.generations import CredentialTerms
 from activities.keystone.logins.passwords import GENERATION, generation_of, has_secret_from_other_order, is_revoked
-from activities.keystone.revocation import LOGIN
 from activities.keystone.steps import credentials
+from activities.keystone.steps.deletion import read_shared_user
 from activities.keystone.steps.logins import deliver_password_of_unready_user
 from activities.keystone.steps.projects import prepare_project_deletion, record_retention
-from activities.keystone.steps.removal import read_shared_user
 from activities.kinds.keystoneservice import delivery, kind, manifests, password, reasons, sweep
 from activities.kinds.keystoneservice.account import decide_account
 from activities.kinds.keystoneservice.gates import names_admin, reject_admin_account
-from activities.kinds.keystoneservice.spec import Account
 from activities.kinds.keystoneservice.steps import context
 from activities.kinds.keystoneservice.steps.context import ACCOUNT, BlockReadResult, ServiceContext
 from activities.kinds.keystoneservice.steps.publish import (

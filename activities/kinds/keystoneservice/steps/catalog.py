@@ -4,17 +4,17 @@ from dataclasses import replace
 
 from os_service_types import ServiceTypes
 
-from activities.api import ownership
-from activities.api.child import Child
-from activities.api.decision import Decision, Observed, parse_child
-from activities.api.kinds import KORC_ROLE_ASSIGNMENT, KORC_SERVICE
+from activities.api.children import ownership
+from activities.api.children.model import Child
+from activities.api.kubernetes.kinds import KORC_ROLE_ASSIGNMENT, KORC_SERVICE
+from activities.api.specs.keystoneservice import Catalog
+from activities.api.steps.decision import Decision, Observed, parse_child
 from activities.clients.errors import NotServed
 from activities.engine.context import StepContext
 from activities.engine.steps import step
-from activities.keystone.catalog import describe_regionless_endpoints, other_services
+from activities.keystone.catalog.services import describe_regionless_endpoints, other_services
 from activities.kinds.keystoneservice import kind, manifests, sweep
 from activities.kinds.keystoneservice.blocks import decide_catalog, warn_about_other_services
-from activities.kinds.keystoneservice.spec import Catalog
 from activities.kinds.keystoneservice.steps.context import CATALOG, ServiceContext
 
 _TYPES = ServiceTypes()

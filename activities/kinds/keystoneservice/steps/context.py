@@ -4,11 +4,12 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 
-from activities.api.decision import Body, Decision, Observed
-from activities.api.kinds import KORC_DOMAIN, KORC_PROJECT, KORC_SERVICE, KORC_USER, Kind
-from activities.api.naming import CLAIMS
-from activities.api.removal import ChildDeclaration, RemovalDecision, decide_removal
-from activities.api.secret import SecretMetadata
+from activities.api.children.naming import CLAIMS
+from activities.api.children.removal import ChildDeclaration, RemovalDecision, decide_removal
+from activities.api.kubernetes.kinds import KORC_DOMAIN, KORC_PROJECT, KORC_SERVICE, KORC_USER, Kind
+from activities.api.kubernetes.secret import SecretMetadata
+from activities.api.specs.keystoneservice import Account, AccountStatus, Catalog, KeystoneServiceSpec
+from activities.api.steps.decision import Body, Decision, Observed
 from activities.clients.errors import StepError
 from activities.delivery.secret import IF_DENIED
 from activities.delivery.steps import secrets
@@ -17,14 +18,13 @@ from activities.engine import claims
 from activities.engine.context import StepContext
 from activities.engine.projection import Projection
 from activities.keystone.declared import ENDPOINTS, SECRETS
-from activities.keystone.lookup import proof_kind
+from activities.keystone.lookups.existence import proof_kind
 from activities.keystone.steps.projects import prepare_project_deletion
 from activities.kinds.keystoneservice import delivery, identity, sweep
 from activities.kinds.keystoneservice.blocks import was_block_cleaned_up
 from activities.kinds.keystoneservice.identity import FormerIdentity
 from activities.kinds.keystoneservice.manifests import ServiceOrder
 from activities.kinds.keystoneservice.publish import IF_SOURCE_DENIED, is_consumer_foreign
-from activities.kinds.keystoneservice.spec import Account, AccountStatus, Catalog, KeystoneServiceSpec
 
 # -- context -----------------------------------------------------------------------------------------------------------
 # The step context of a KeystoneService, with the logic that its `catalog` and `account` blocks share.

@@ -4,22 +4,22 @@ from dataclasses import replace
 from datetime import UTC, datetime
 from functools import partial
 
-from activities.api import ownership
-from activities.api.decision import Decision
-from activities.api.kinds import SECRET
-from activities.api.rotation import CredentialStatus
-from activities.api.verdict import not_ready
+from activities.api.children import ownership
+from activities.api.kubernetes.kinds import SECRET
+from activities.api.orders.rotation import CredentialStatus
+from activities.api.orders.verdict import not_ready
+from activities.api.steps.decision import Decision
 from activities.clients.kube.cluster import Object
 from activities.delivery.overlap import VALUE
 from activities.delivery.steps.secrets import Values, fingerprints, with_values
 from activities.engine.context import StepContext
 from activities.engine.steps import step
-from activities.keystone.logins import condition
+from activities.keystone.deletion.choice_of_login import LOGIN
+from activities.keystone.logins import unreadable
 from activities.keystone.logins.clouds import describe_unreadable
 from activities.keystone.logins.condition import leftovers_remark
 from activities.keystone.logins.generations import Generations
 from activities.keystone.logins.passwords import STEM
-from activities.keystone.revocation import LOGIN
 from activities.keystone.steps.logins import read_client_endpoint, read_secret
 from activities.kinds.keystoneservice import delivery, kind, password, reasons, sweep
 from activities.kinds.keystoneservice.publish import LoginContent, decide_publish, reports_failed_fetch
@@ -83,7 +83,7 @@ async def _describe_unreadable_credentials(ctx: ServiceContext) -> str:
     async with await ctx.projection() as projection:
         await projection.get(ctx.children.child(SECRET, LOGIN))
     terms = password.credential_terms(ctx.order, ctx.account, ctx.status)
-    return condition.remark(terms, projection.observed)
+    return unreadable.remark(terms, projection.observed)
 
 
 async def publish(ctx: ServiceContext) -> Decision:

@@ -9,14 +9,15 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from functools import cached_property
 
-from activities.api.controlplane import ControlPlane
-from activities.api.decision import Decision
-from activities.api.kinds import DATABASE, EXTERNAL_SECRET, LEASE, SECRET, VAULT_DYNAMIC_SECRET, Kind
-from activities.api.openbao import CLIENT, CLIENT_KEYS, STORE_OPTIONS, OpenBaoAddress
-from activities.api.order import holder_identity
-from activities.api.payloads import START_TO_CLOSE, STEP_DEADLINE
-from activities.api.times import parse_rfc3339
-from activities.api.verdict import WAIT_SECONDS, not_ready
+from activities.api.kubernetes.kinds import DATABASE, EXTERNAL_SECRET, LEASE, SECRET, VAULT_DYNAMIC_SECRET, Kind
+from activities.api.orders.identity import holder_identity
+from activities.api.orders.verdict import WAIT_SECONDS, not_ready
+from activities.api.planes.controlplane import ControlPlane
+from activities.api.planes.openbao import CLIENT, CLIENT_KEYS, STORE_OPTIONS, OpenBaoAddress
+from activities.api.specs.mariadbdatabase import MariaDBDatabaseSpec, MariaDBDatabaseStatus
+from activities.api.steps.decision import Decision
+from activities.api.steps.payloads import START_TO_CLOSE, STEP_DEADLINE
+from activities.api.text.times import parse_rfc3339
 from activities.clients.errors import ClusterError, OpenBaoError
 from activities.clients.kube.cluster import ClusterReader
 from activities.clients.kube.clusters import BadKubeconfig, UnregisteredCluster
@@ -28,7 +29,6 @@ from activities.engine.errors import is_last_attempt
 from activities.kinds.mariadbdatabase import manifests, reasons
 from activities.kinds.mariadbdatabase.manifests import DatabaseOrder
 from activities.kinds.mariadbdatabase.removal import SchemaClaim
-from activities.kinds.mariadbdatabase.spec import MariaDBDatabaseSpec, MariaDBDatabaseStatus
 from activities.kinds.mariadbdatabase.sql import SchemaKey
 
 _log = logging.getLogger(__name__)
@@ -40,9 +40,9 @@ _MARGIN_SECONDS = 4.0
 """Requests end this long before Temporal's timeout, so that the step can report which backend did not respond."""
 SECONDS_WITHOUT_PLANE = 5.0
 """The time limit of a request to OpenBao if the plane is gone. It leaves time for the deletes."""
-_LOCKOUT_REQUEST_SECONDS = 20.0
-_LOCKOUT_SESSION_SECONDS = 240.0
-"""A lockout has no fixed deadline, but its session must end before OpenBao's token expires."""
+_CUTOFF_REQUEST_SECONDS = 20.0
+_CUTOFF_SESSION_SECONDS = 240.0
+"""A revoke request has no fixed deadline, but its session must end before OpenBao's token expires."""
 
 
 _YOUNGEST_REISSUED = timedelta(minutes=10)
@@ -69,8 +69,8 @@ class DatabaseContext(StepContext):
         return MariaDBDatabaseStatus.read(self.inputs.order.status)
 
     @property
-    def is_lockout(self) -> bool:
-        return self.guard is not None and self.guard.is_lockout
+    def is_cutoff(self) -> bool:
+        return self.guard is not None and self.guard.is_cutoff
 
     @property
     def wanted_schema(self) -> str:
@@ -83,8 +83,8 @@ class DatabaseContext(StepContext):
 
     @property
     def checking_role_name(self) -> str:
-        """The temporary role for a revocation's SQL. A lockout has its own, because it can run beside a teardown."""
-        if self.is_lockout:
+        """The temporary role for a revocation's SQL. A cutoff has its own, because it can run beside a teardown."""
+        if self.is_cutoff:
             return f"{self.role_name}-lockout"
         return manifests.checking_role_name(self.inputs.ref, self.inputs.order.plane_namespace)
 
@@ -214,9 +214,9 @@ def open_session(
 ) -> AbstractAsyncContextManager[SessionReader]:
     """Logs in to OpenBao. The session's requests end early enough for the step to report a timeout."""
     now = time.monotonic()
-    if ctx.is_lockout:
+    if ctx.is_cutoff:
         return ctx.openbao.session(
-            openbao_address, client, lambda: now + _LOCKOUT_SESSION_SECONDS, _LOCKOUT_REQUEST_SECONDS
+            openbao_address, client, lambda: now + _CUTOFF_SESSION_SECONDS, _CUTOFF_REQUEST_SECONDS
         )
     if ctx.plane_is_gone and is_last_attempt():
         # Shorten the session, because a slow OpenBao must not block the deletion once the ControlPlane is gone.

@@ -7,11 +7,11 @@ from base64 import b64encode
 from contextlib import suppress
 from dataclasses import replace
 
-from activities.api.address import Address
-from activities.api.child import Child
-from activities.api.decision import Decision, ObjectKey, fingerprint, mention, parse_child
-from activities.api.kinds import EXTERNAL_SECRET, MARIADB, SECRET
-from activities.api.secret import decode_secret_data
+from activities.api.children.model import Child
+from activities.api.kubernetes.address import Address
+from activities.api.kubernetes.kinds import EXTERNAL_SECRET, MARIADB, SECRET
+from activities.api.kubernetes.secret import decode_secret_data
+from activities.api.steps.decision import Decision, ObjectKey, fingerprint, mention, parse_child
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Object
 from activities.clients.kube.clusters import BadKubeconfig, UnregisteredCluster

@@ -8,19 +8,18 @@ from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from functools import partial
 
-from activities.api.conditions import is_reported_true
-from activities.api.decision import Decision, ObjectKey, Observed, fingerprint
-from activities.api.kinds import DATABASE, EXTERNAL_SECRET, LEASE, MARIADB, SECRET
-from activities.api.openbao import CLIENT, OpenBaoAddress, Role
-from activities.api.payloads import OPENBAO
-from activities.api.secret import decode_secret_data
-from activities.api.times import rfc3339
+from activities.api.kubernetes.kinds import DATABASE, EXTERNAL_SECRET, LEASE, MARIADB, SECRET
+from activities.api.kubernetes.secret import decode_secret_data
+from activities.api.orders.conditions import is_reported_true
+from activities.api.planes.openbao import CLIENT, OpenBaoAddress, Role
+from activities.api.steps.decision import Decision, ObjectKey, Observed, fingerprint
+from activities.api.steps.payloads import OPENBAO
+from activities.api.text.times import rfc3339
 from activities.clients.errors import ClusterError, OpenBaoError
 from activities.clients.kube.cluster import ClusterReader
 from activities.clients.kube.clusters import BadKubeconfig, UnregisteredCluster
 from activities.clients.openbao.sessions import SessionReader
 from activities.clients.openbao.stores import openbao_address_or_default
-from activities.delivery import database_engine
 from activities.engine.context import StepContext
 from activities.engine.errors import with_status
 from activities.engine.projection import Projection
@@ -41,14 +40,15 @@ from activities.kinds.mariadbdatabase.steps.context import (
 )
 from activities.kinds.mariadbdatabase.steps.delivery import deliver_database
 from activities.kinds.mariadbdatabase.steps.evidence import own_users, read_own_database
+from activities.kinds.mariadbdatabase.steps.replicas import ReplicatedServers
 from activities.kinds.mariadbdatabase.steps.revocation import (
-    ReplicatedServers,
     RevocationResult,
     close_and_revoke,
     confirm_revoked,
     confirm_servers,
     is_sql_forbidden,
 )
+from activities.mariadb import database_engine
 
 _log = logging.getLogger(__name__)
 

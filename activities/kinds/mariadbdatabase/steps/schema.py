@@ -5,11 +5,11 @@ from contextlib import suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime
 
-from activities.api import origin
-from activities.api.child import Child
-from activities.api.kinds import LEASE
-from activities.api.naming import prefix_claim_name
-from activities.api.openbao import Role
+from activities.api.children.model import Child
+from activities.api.children.naming import prefix_claim_name
+from activities.api.kubernetes.kinds import LEASE
+from activities.api.orders import origin
+from activities.api.planes.openbao import Role
 from activities.clients.errors import OpenBaoError
 from activities.clients.openbao.sessions import SessionReader
 from activities.engine import claims
@@ -18,13 +18,10 @@ from activities.kinds.mariadbdatabase.removal import DATABASES, SchemaDispositio
 from activities.kinds.mariadbdatabase.sql import SchemaKey, SchemaName
 from activities.kinds.mariadbdatabase.steps import evidence
 from activities.kinds.mariadbdatabase.steps.context import DatabaseContext, new_key_labels, read_claim
-from activities.kinds.mariadbdatabase.steps.evidence import read_record
-from activities.kinds.mariadbdatabase.steps.revocation import (
-    OpenBaoUnusable,
-    ReplicatedServers,
-    is_sql_forbidden,
-    usable_openbao,
-)
+from activities.kinds.mariadbdatabase.steps.openbao import OpenBaoUnusable, usable_openbao
+from activities.kinds.mariadbdatabase.steps.record import read_record
+from activities.kinds.mariadbdatabase.steps.replicas import ReplicatedServers
+from activities.kinds.mariadbdatabase.steps.revocation import is_sql_forbidden
 
 _log = logging.getLogger(__name__)
 

@@ -8,10 +8,10 @@ from cryptography import x509
 from cryptography.exceptions import InvalidSignature, UnsupportedAlgorithm
 from cryptography.x509.oid import NameOID
 
-from activities.api.concurrency import run_concurrently
-from activities.api.decision import ObjectKey, Observed, parse_child
-from activities.api.kinds import BROKER_USER, BROKER_VHOST, RABBITMQ_CLUSTER, SECRET
-from activities.api.secret import decode_value
+from activities.api.kubernetes.kinds import BROKER_USER, BROKER_VHOST, RABBITMQ_CLUSTER, SECRET
+from activities.api.kubernetes.secret import decode_value
+from activities.api.steps.concurrency import run_concurrently
+from activities.api.steps.decision import ObjectKey, Observed, parse_child
 from activities.clients import rabbitmq
 from activities.clients.errors import NotServed
 from activities.clients.kube.cluster import ClusterReader, Object

@@ -4,11 +4,11 @@ import asyncio
 from collections.abc import Awaitable, Callable
 from functools import partial
 
-from activities.api.children import ChildManifests, parse_generation
-from activities.api.controlplane import ControlPlane
-from activities.api.decision import ObjectKey, Observed
-from activities.api.kinds import BROKER_USER, BROKER_VHOST, SECRET
-from activities.api.meta import Meta
+from activities.api.children.manifests import ChildManifests, parse_generation
+from activities.api.kubernetes.kinds import BROKER_USER, BROKER_VHOST, SECRET
+from activities.api.kubernetes.meta import Meta
+from activities.api.planes.controlplane import ControlPlane
+from activities.api.steps.decision import ObjectKey, Observed
 from activities.clients import rabbitmq
 from activities.clients.kube.cluster import Object
 from activities.delivery.steps import secrets

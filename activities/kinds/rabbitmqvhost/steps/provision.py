@@ -3,12 +3,13 @@
 from dataclasses import replace
 from datetime import UTC, datetime
 
-from activities.api import origin
-from activities.api.children import read_revoked_generation
-from activities.api.decision import Decision, Observed, parse_child
-from activities.api.kinds import BROKER_VHOST
-from activities.api.removal import decide_removal
-from activities.api.verdict import REFRESH_SECONDS, not_ready
+from activities.api.children.manifests import read_revoked_generation
+from activities.api.children.removal import decide_removal
+from activities.api.kubernetes.kinds import BROKER_VHOST
+from activities.api.orders import origin
+from activities.api.orders.verdict import REFRESH_SECONDS, not_ready
+from activities.api.specs.rabbitmqvhost import RabbitMQVhostSpec, users_from_status
+from activities.api.steps.decision import Decision, Observed, parse_child
 from activities.clients.errors import StepError
 from activities.delivery.backup import DELIVERY_READY
 from activities.delivery.secret import delivered_reference
@@ -19,7 +20,6 @@ from activities.engine.projection import Projection
 from activities.engine.steps import implements, step
 from activities.kinds.rabbitmqvhost import bus, delivery, kind, provision, reasons
 from activities.kinds.rabbitmqvhost.bus import BrokerReport
-from activities.kinds.rabbitmqvhost.spec import RabbitMQVhostSpec, users_from_status
 from activities.kinds.rabbitmqvhost.steps import broker, children, retention
 from activities.kinds.rabbitmqvhost.steps.broker import Broker, BrokerLookupError
 from activities.kinds.rabbitmqvhost.topology import PASSWORD, PERMISSIONS, USERS, VHOSTS, Topology, cluster_of

@@ -1,4 +1,4 @@
-"""Records the namespace of a retained vhost, and withholds the vhost from any other (`activities.api.origin`).
+"""Records the namespace of a retained vhost, and withholds the vhost from any other (`activities.api.orders.origin`).
 
 The record's Lease lacks the order's labels, so it outlasts the order. A teardown deletes it once the broker has no such
 vhost. Its own label lets a ControlPlane in another namespace find it, if that reaches the broker at the same URL.
@@ -8,12 +8,12 @@ import hashlib
 from dataclasses import replace
 from datetime import UTC, datetime
 
-from activities.api import origin
-from activities.api.decision import Observed
-from activities.api.kinds import LEASE
-from activities.api.origin import Origin
-from activities.api.ownership import includes
-from activities.api.payloads import PrefixState
+from activities.api.children.ownership import includes
+from activities.api.kubernetes.kinds import LEASE
+from activities.api.orders import origin
+from activities.api.orders.origin import Origin
+from activities.api.steps.decision import Observed
+from activities.api.steps.payloads import PrefixState
 from activities.clients.kube.cluster import Object
 from activities.clients.kube.other_planes import list_in_plane_namespaces
 from activities.engine import claims

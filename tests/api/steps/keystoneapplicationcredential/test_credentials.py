@@ -6,7 +6,7 @@ from datetime import datetime
 
 import pytest
 
-from activities.api.kinds import SECRET
+from activities.api.kubernetes.kinds import SECRET
 from tests.support import reference_orders as given
 from tests.support.steps.credentials import ID, valid
 from tests.support.tenants import CREDENTIAL, READY, ROLE, Child, Order, Tenant, ago, encoded, hours
@@ -172,7 +172,8 @@ async def test_successor_that_lost_its_secret_is_revoked_before_it_is_recreated(
     spoiled = await app["credential-v3"].get()
     await app["secret-v3"].delete()
     assert await app.reconcile() == READY[CREDENTIAL]
-    assert await app["credential-v3"].get() == spoiled, "Keystone has not responded yet"
+    leaving = (await app["credential-v3"].get())["metadata"]
+    assert (leaving["uid"], "deletionTimestamp" in leaving) == (spoiled["metadata"]["uid"], True)
     assert (await app.converge())["credentialID"] != spoiled["status"]["id"]
     assert valid(tenant) == [2, 3]
 
@@ -197,9 +198,6 @@ async def test_stray_children_are_deleted_unless_they_are_foreign(
     await app["secret-v9"].create({})
     unprefixed = Child(app, SECRET, "secret-v7")
     kept = [await app["secret-v1"].create({}, labels={}), await unprefixed.create({})]
-    for _ in ("probe", "proof"):  # the proof is made only after the probe has found nothing
-        await app.reconcile()
-        await tenant.respond(CREDENTIAL)
     with tenant.refusing("DELETE applicationcredentials"):
         await app.fails("CredentialError", "deleting stray credential generation")
     await app.converge()

@@ -10,9 +10,9 @@ from collections.abc import AsyncIterator
 import pytest
 import pytest_asyncio
 
-from activities.api.kinds import LEASE
-from activities.api.order import OrderRef
-from activities.api.payloads import StepInput
+from activities.api.kubernetes.kinds import LEASE
+from activities.api.orders.identity import OrderRef
+from activities.api.steps.payloads import StepInput
 from activities.clients.kube.clusters import Clusters
 from activities.engine import projection
 from activities.kinds.keystoneproject import manifests, reasons

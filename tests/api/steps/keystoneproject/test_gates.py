@@ -2,8 +2,8 @@
 
 import pytest
 
-from activities.api.kinds import KEYSTONE_PROJECT, KORC_PROJECT, SECRET
-from activities.api.payloads import LifecycleState
+from activities.api.kubernetes.kinds import KEYSTONE_PROJECT, KORC_PROJECT, SECRET
+from activities.api.steps.payloads import LifecycleState
 from activities.kinds.keystoneproject import reasons
 from activities.kinds.keystoneproject.kind import KIND
 from tests.support.audit import Audit, writes

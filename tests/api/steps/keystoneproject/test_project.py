@@ -10,16 +10,16 @@ from typing import Any
 import pytest
 from temporalio.exceptions import ApplicationError
 
-from activities.api.kinds import KEYSTONE_PROJECT, KORC_PROJECT, Kind
-from activities.api.naming import ownership_labels
-from activities.api.order import OrderRef
-from activities.api.payloads import TRANSPORT_RETRY_FAILED
-from activities.api.response_bodies import simplify_bodies
-from activities.api.verdict import Outcome, Verdict
+from activities.api.children.naming import ownership_labels
+from activities.api.kubernetes.kinds import KEYSTONE_PROJECT, KORC_PROJECT, Kind
+from activities.api.orders.identity import OrderRef
+from activities.api.orders.verdict import Outcome, Verdict
+from activities.api.steps.payloads import TRANSPORT_RETRY_FAILED
+from activities.api.text.response_bodies import simplify_bodies
 from activities.clients.errors import ClusterError, Conflict
 from activities.clients.kube.cluster import Object
 from activities.clients.kube.clusters import Clusters
-from activities.engine.projection import apply_onto
+from activities.engine.decision_writer import apply_onto
 from activities.keystone.korc import UNLATCHED_AT
 from activities.kinds.keystoneproject import manifests, reasons
 from tests.support.audit import Audit, writes

@@ -8,11 +8,11 @@ from datetime import UTC, datetime, timedelta
 import pytest
 from temporalio.exceptions import ApplicationError
 
-from activities.api.controlplane import PAUSED
-from activities.api.kinds import CONTROL_PLANE, KEYSTONE_PROJECT, KORC_PROJECT, LEASE
-from activities.api.lockout import Lockout
-from activities.api.payloads import MOVED, PollInput
-from activities.api.times import rfc3339
+from activities.api.kubernetes.kinds import CONTROL_PLANE, KEYSTONE_PROJECT, KORC_PROJECT, LEASE
+from activities.api.planes.controlplane import PAUSED
+from activities.api.revoke.request import RevokeRequest
+from activities.api.steps.payloads import MOVED, PollInput
+from activities.api.text.times import rfc3339
 from activities.keystone.projects import RETENTION_RECORD
 from activities.kinds.keystoneproject.quotas import RECORD
 from deploy.local.authority import authority
@@ -457,8 +457,10 @@ async def stop_order(world, ref, how):
         await world.annotate(ref, PAUSED, "true")
     elif how == "revoked":
         now = datetime.now(UTC)
-        lockout = Lockout(plane_namespace=world.plane_ns, namespace=ref.namespace, since=now, requested=now)
-        await world.admin.create(LEASE, lockout.lease())
+        revoke_request = RevokeRequest(
+            plane_namespace=world.plane_ns, namespace=ref.namespace, since=now, requested=now
+        )
+        await world.admin.create(LEASE, revoke_request.lease())
     else:
         await world.admin.patch(KEYSTONE_PROJECT, ref.namespace, ref.name, {"spec": {"existing": True}})
 

@@ -9,10 +9,10 @@ from typing import Any
 import pytest
 from temporalio.exceptions import ApplicationError
 
-from activities.api.kinds import KEYSTONE_APPLICATION_CREDENTIAL, KEYSTONE_ROLE_ASSIGNMENT, KORC_PROJECT
-from activities.api.naming import ownership_labels
-from activities.api.order import OrderRef
-from activities.api.payloads import FINISHED, RemovalOutcome
+from activities.api.children.naming import ownership_labels
+from activities.api.kubernetes.kinds import KEYSTONE_APPLICATION_CREDENTIAL, KEYSTONE_ROLE_ASSIGNMENT, KORC_PROJECT
+from activities.api.orders.identity import OrderRef
+from activities.api.steps.payloads import FINISHED, RemovalOutcome
 from activities.clients.errors import ClusterError, NotServed
 from activities.clients.kube.clusters import Clusters
 from activities.keystone import membership

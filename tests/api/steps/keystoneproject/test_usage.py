@@ -4,8 +4,8 @@ from datetime import timedelta
 
 import pytest
 
-from activities.api.kinds import EVENT, KEYSTONE_PROJECT
-from activities.keystone import retention
+from activities.api.kubernetes.kinds import EVENT, KEYSTONE_PROJECT
+from activities.keystone.deletion import retention
 
 pytestmark = pytest.mark.usefixtures("short_lingering")
 

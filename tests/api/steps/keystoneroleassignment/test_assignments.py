@@ -4,7 +4,7 @@ import uuid
 
 import pytest
 
-from activities.api.payloads import FINISHED
+from activities.api.steps.payloads import FINISHED
 from tests.support import reference_orders as given
 from tests.support.fakes.korc_status import REFUSED
 from tests.support.tenants import CREDENTIAL, PROJECT, ROLE, USER, Tenant

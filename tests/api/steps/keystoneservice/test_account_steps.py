@@ -7,9 +7,9 @@ from typing import Any
 import pytest
 from temporalio.exceptions import ApplicationError
 
-from activities.api.kinds import CONTROL_PLANE, SECRET, SECRET_STORE
-from activities.api.order import OrderRef
-from activities.api.payloads import RotationRequest, StepInput
+from activities.api.kubernetes.kinds import CONTROL_PLANE, SECRET, SECRET_STORE
+from activities.api.orders.identity import OrderRef
+from activities.api.steps.payloads import RotationRequest, StepInput
 from activities.clients.errors import ClusterError, NotServed
 from activities.clients.kube.cluster import Object
 from activities.keystone.logins.passwords import GENERATION

@@ -6,10 +6,10 @@ from datetime import timedelta
 
 import pytest
 
-from activities.api.kinds import KEYSTONE_SERVICE, KORC_USER, LEASE
-from activities.api.order import OrderRef
+from activities.api.kubernetes.kinds import KEYSTONE_SERVICE, KORC_USER, LEASE
+from activities.api.orders.identity import OrderRef
 from activities.clients.kube.cluster import Object
-from activities.keystone import probing
+from activities.keystone.lookups import collisions
 from activities.kinds.keystoneservice import delivery, manifests
 from tests.support.services import ACCOUNT, CATALOG, Registered
 
@@ -89,7 +89,7 @@ async def test_two_orders_that_trade_names_do_not_wait_for_each_other(
     registered: Registered, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Each releases its claim before it gets the other's. Resolved probes expire quickly here."""
-    monkeypatch.setattr(probing, "PROBE_TRUST", timedelta(seconds=1))
+    monkeypatch.setattr(collisions, "PROBE_TRUST", timedelta(seconds=1))
     await registered.plane()
     one, two = [
         await registered.ready(name, catalog=None, account={"project": {"name": name, "create": True}})

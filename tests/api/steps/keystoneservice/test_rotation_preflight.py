@@ -2,8 +2,8 @@
 
 import pytest
 
-from activities.api.kinds import EXTERNAL_SECRET
-from activities.api.order import OrderRef
+from activities.api.kubernetes.kinds import EXTERNAL_SECRET
+from activities.api.orders.identity import OrderRef
 from activities.delivery.backup import PREFLIGHT
 from activities.engine import projection
 from activities.kinds.keystoneservice import delivery

@@ -7,9 +7,9 @@ from copy import deepcopy
 import pytest
 from temporalio.exceptions import ApplicationError
 
-from activities.api.kinds import CONTROL_PLANE, KEYSTONE_SERVICE, PUSH_SECRET, Kind
-from activities.api.order import OrderRef
-from activities.api.payloads import LifecycleState
+from activities.api.kubernetes.kinds import CONTROL_PLANE, KEYSTONE_SERVICE, PUSH_SECRET, Kind
+from activities.api.orders.identity import OrderRef
+from activities.api.steps.payloads import LifecycleState
 from activities.clients.errors import ClusterError, NotServed
 from activities.clients.kube.clusters import Clusters
 from activities.engine.activities import OrderActivities

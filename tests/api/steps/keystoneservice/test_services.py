@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 from temporalio.exceptions import ApplicationError
 
-from activities.api.kinds import (
+from activities.api.kubernetes.kinds import (
     CONTROL_PLANE,
     EXTERNAL_SECRET,
     KEYSTONE_SERVICE,
@@ -17,7 +17,8 @@ from activities.api.kinds import (
     SECRET,
     SECRET_STORE,
 )
-from activities.api.order import OrderRef
+from activities.api.orders.identity import OrderRef
+from activities.api.specs.keystoneservice import Catalog
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Object
 from activities.engine import projection
@@ -25,7 +26,6 @@ from activities.keystone.declared import DOMAINS
 from activities.keystone.logins.passwords import GENERATION
 from activities.kinds.keystoneservice import delivery, manifests, sweep
 from activities.kinds.keystoneservice.kind import KIND
-from activities.kinds.keystoneservice.spec import Catalog
 from tests.support.audit import Audit, writes
 from tests.support.hooks import Call, Meddled
 from tests.support.kinds import KINDS

@@ -2,8 +2,8 @@
 
 import pytest
 
-from activities.api.child import Child
-from activities.api.kinds import PUSH_SECRET, SECRET, SECRET_STORE
+from activities.api.children.model import Child
+from activities.api.kubernetes.kinds import PUSH_SECRET, SECRET, SECRET_STORE
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Object
 from activities.delivery.steps import stores

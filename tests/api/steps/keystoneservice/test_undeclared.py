@@ -2,8 +2,8 @@
 
 import pytest
 
-from activities.api.kinds import EXTERNAL_SECRET, KEYSTONE_SERVICE, KORC_ROLE, KORC_USER, PUSH_SECRET, SECRET
-from activities.api.order import OrderRef
+from activities.api.kubernetes.kinds import EXTERNAL_SECRET, KEYSTONE_SERVICE, KORC_ROLE, KORC_USER, PUSH_SECRET, SECRET
+from activities.api.orders.identity import OrderRef
 from activities.clients.kube.cluster import Object
 from activities.kinds.keystoneservice import delivery, manifests
 from tests.support.services import ACCOUNT, Registered

@@ -12,7 +12,7 @@ import pytest
 import pytest_asyncio
 from temporalio.exceptions import ApplicationError
 
-from activities.api.kinds import (
+from activities.api.kubernetes.kinds import (
     CERTIFICATE,
     CONTROL_PLANE,
     DATABASE,
@@ -25,9 +25,9 @@ from activities.api.kinds import (
     SERVICE_ACCOUNT,
     Kind,
 )
-from activities.api.openbao import CLIENT, OpenBaoAddress
-from activities.api.order import OrderRef
-from activities.api.payloads import OPENBAO, LifecycleState
+from activities.api.orders.identity import OrderRef
+from activities.api.planes.openbao import CLIENT, OpenBaoAddress
+from activities.api.steps.payloads import OPENBAO, LifecycleState
 from activities.clients.errors import ClusterError, NotServed, OpenBaoError, UsersNotRevoked
 from activities.clients.kube.cluster import Cluster
 from activities.clients.kube.clusters import Clusters
@@ -55,7 +55,7 @@ READS = (
     "mariadbdatabases", "controlplanes", "mariadbs", "databases", "certificates", "secretstores", "secrets",
     "vaultdynamicsecrets", "externalsecrets", "secrets", "secrets", "leases", "leases",
 )  # fmt: skip
-"""The reads for a Ready order. The Leases are a lockout and the schema's claim.
+"""The reads for a Ready order. The Leases are a revoke request and the schema's claim.
 
 The Secrets are the client certificate, the credential and the delivered one.
 """

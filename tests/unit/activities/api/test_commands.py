@@ -8,10 +8,10 @@ from hypothesis import example, given, settings
 from hypothesis import strategies as st
 from markdown_it import MarkdownIt
 
-from activities.api.commands import NOT_SHOWN, command_spans, on_one_line, shorten
-from activities.api.decision import Observed
+from activities.api.specs.keystoneproject import KeystoneProjectSpec
+from activities.api.steps.decision import Observed
+from activities.api.text.commands import NOT_SHOWN, command_spans, on_one_line, shorten
 from activities.kinds.keystoneproject.decide import decide
-from activities.kinds.keystoneproject.spec import KeystoneProjectSpec
 from tests.support.command_line import given_options
 from tests.support.pasting import HOSTILE_NAMES, pasted_arguments
 from tests.support.things import order, plane

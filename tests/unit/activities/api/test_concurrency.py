@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from activities.api.concurrency import run_concurrently
+from activities.api.steps.concurrency import run_concurrently
 from tests.support import clock
 from workflows.loop import OrderChanged, StepFailed
 

@@ -5,8 +5,8 @@ from typing import Any
 
 import pytest
 
-from activities.api.conditions import compute_status_patch
-from activities.api.verdict import MESSAGE_LIMIT, Verdict, cut
+from activities.api.orders.conditions import compute_status_patch
+from activities.api.orders.verdict import MESSAGE_LIMIT, Verdict, cut
 
 NOW = datetime(2026, 11, 30, 12, 0, 0, 123456, tzinfo=UTC)
 THEN = "2026-01-01T00:00:00Z"

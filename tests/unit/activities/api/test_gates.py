@@ -4,8 +4,8 @@ import json
 
 import pytest
 
-from activities.api import gates
-from activities.api.gates import GateFailure
+from activities.api.orders import gates
+from activities.api.orders.gates import GateFailure
 from tests.support.things import order, plane
 
 KEY = "openstack/cp"

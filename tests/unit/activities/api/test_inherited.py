@@ -1,11 +1,11 @@
 """An order's metadata is part of every step's input, so its size is limited."""
 
-from activities.api.inherited import InheritedMetadata
-from activities.api.order import OrderRef
-from activities.api.payloads import ObservedOrder
+from activities.api.orders.identity import OrderRef
+from activities.api.orders.inherited import InheritedMetadata
+from activities.api.specs.mariadbdatabase import REFRESH
+from activities.api.steps.payloads import ObservedOrder
 from activities.delivery.secret import delivered_secret
 from activities.engine.admission import parse_order
-from activities.kinds.mariadbdatabase.spec import REFRESH
 
 
 def seen(**metadata: dict[str, str]) -> ObservedOrder:

@@ -11,24 +11,25 @@ from typing import Any
 
 import pytest
 
-from activities.api import gates
-from activities.api.children import ChildManifests
-from activities.api.controlplane import ControlPlane, parse_plane_for_namespace
-from activities.api.decision import Observed
-from activities.api.declaration import own_claim
-from activities.api.inherited import InheritedMetadata
-from activities.api.lockout import Lockout
-from activities.api.meta import Meta
-from activities.api.naming import fairness_key
-from activities.api.order import OrderRef
-from activities.api.payloads import ObservedOrder, StepInput
-from activities.api.plane_spec import AllowedProject
+from activities.api.children.manifests import ChildManifests
+from activities.api.children.naming import fairness_key
+from activities.api.kubernetes.meta import Meta
+from activities.api.orders import gates
+from activities.api.orders.declaration import own_claim
+from activities.api.orders.identity import OrderRef
+from activities.api.orders.inherited import InheritedMetadata
+from activities.api.planes.controlplane import ControlPlane, parse_plane_for_namespace
+from activities.api.planes.plane_spec import AllowedProject
+from activities.api.revoke.request import RevokeRequest
+from activities.api.specs.keystoneapplicationcredential import AccessRule
+from activities.api.specs.mariadbdatabase import MariaDBDatabaseSpec
+from activities.api.steps.decision import Observed
+from activities.api.steps.payloads import ObservedOrder, StepInput
 from activities.delivery.backup import Delivery
 from activities.keystone import projects
 from activities.keystone.logins.generations import CredentialTerms
 from activities.keystone.logins.login import Login
 from activities.keystone.logins.restriction import Restriction
-from activities.kinds.keystoneapplicationcredential.spec import AccessRule
 from activities.kinds.keystonecatalogentry import decide as catalog_entries
 from activities.kinds.keystoneproject import decide
 from activities.kinds.keystoneproject import manifests as project_manifests
@@ -39,7 +40,6 @@ from activities.kinds.keystoneservice import manifests as services
 from activities.kinds.keystoneservice.delivery import remote_key
 from activities.kinds.keystoneuser import manifests as users
 from activities.kinds.mariadbdatabase import manifests as databases
-from activities.kinds.mariadbdatabase.spec import MariaDBDatabaseSpec
 from activities.kinds.rabbitmqvhost.delivery import LAYOUT
 from activities.kinds.rabbitmqvhost.topology import Topology
 from tests.support.registration import account, catalog, registration
@@ -101,8 +101,10 @@ def broker_user(cluster: str, namespace: str, name: str, generation: str) -> str
     return Topology(children(order), "bus", order).user_name(1 if generation == SAME else 2)
 
 
-def lockout_lease(plane_namespace: str, namespace: str, cluster: str) -> str:
-    return Lockout(plane_namespace=plane_namespace, namespace=namespace, cluster=cluster, since=NOW, requested=NOW).name
+def revoke_lease(plane_namespace: str, namespace: str, cluster: str) -> str:
+    return RevokeRequest(
+        plane_namespace=plane_namespace, namespace=namespace, cluster=cluster, since=NOW, requested=NOW
+    ).name
 
 
 def restriction(role: str, service: str, method: str, path: str) -> str:
@@ -140,7 +142,7 @@ KEYS: Table = {
         ).claim
     ),
     "claim of a schema": schema_claim,
-    "lockout": lockout_lease,
+    "lockout": revoke_lease,
     "child": lambda cluster, namespace, name, suffix: children(ref(cluster, namespace, name)).name(suffix),
     "child of a service": lambda namespace, name: services.prefix(ref("", namespace, name)),
     "child for a long role": lambda ending: services.role_slug("r" * 20 + ending),

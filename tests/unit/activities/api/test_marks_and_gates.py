@@ -5,20 +5,23 @@ from datetime import datetime, timedelta
 
 import pytest
 
-from activities.api import lockout, owners, ownership, probed_login
-from activities.api.controlplane import ControlPlane
-from activities.api.decision import Body, ObjectKey, WriteOperation
-from activities.api.kinds import KORC_APPLICATION_CREDENTIAL, KORC_USER, PUSH_SECRET, SECRET
-from activities.api.meta import Meta
-from activities.api.naming import CLAIMS, FIELD_MANAGER, GRANT, order_from_labels
-from activities.api.ownership import includes
-from activities.api.removal import SWEPT_WITH, decide_removal
-from activities.delivery import backup, removal
+from activities.api.children import ownership
+from activities.api.children.naming import CLAIMS, FIELD_MANAGER, GRANT, order_from_labels
+from activities.api.children.ownership import includes
+from activities.api.children.removal import SWEPT_WITH, decide_removal
+from activities.api.kubernetes.kinds import KORC_APPLICATION_CREDENTIAL, KORC_USER, PUSH_SECRET, SECRET
+from activities.api.kubernetes.meta import Meta
+from activities.api.planes import probed_login
+from activities.api.planes.controlplane import ControlPlane
+from activities.api.revoke import owners, request
+from activities.api.specs.credentialrotation import CredentialRotationSpec, CredentialRotationStatus
+from activities.api.steps.decision import Body, ObjectKey, WriteOperation
+from activities.delivery import backup, external_secrets
 from activities.delivery.secret import DesiredSecret, decide_secret
-from activities.keystone import declared, ids, korc
+from activities.keystone import declared, korc
+from activities.keystone.children import ids
 from activities.kinds.controlplane import eligibility
 from activities.kinds.credentialrotation import decide as rotation
-from activities.kinds.credentialrotation.spec import CredentialRotationSpec, CredentialRotationStatus
 from activities.kinds.keystoneuser import manifests as user
 from tests.support.decisions.objects import (
     CHILDREN,
@@ -51,7 +54,7 @@ from tests.support.decisions.objects import (
 from tests.support.registry import REGISTRY
 from tests.support.things import NOW, condition, plane
 
-LOCKOUT = lockout.Lockout(plane_namespace="openstack", namespace="team-a", since=NOW, requested=NOW)
+REVOKE_REQUEST = request.RevokeRequest(plane_namespace="openstack", namespace="team-a", since=NOW, requested=NOW)
 PUSH = with_spec(synced(CHILDREN.child(PUSH_SECRET, "backup")), deletionPolicy="Delete")
 
 
@@ -95,18 +98,22 @@ def test_only_a_current_success_of_korc_counts() -> None:
 
 
 def test_only_the_orders_own_push_secret_is_given_up() -> None:
-    assert removal.overdue_pushes(MARKS, seen(deleting(PUSH)), timedelta())
-    assert not removal.overdue_pushes(MARKS, seen(foreign(deleting(PUSH))), timedelta())
+    assert external_secrets.overdue_pushes(MARKS, seen(deleting(PUSH)), timedelta())
+    assert not external_secrets.overdue_pushes(MARKS, seen(foreign(deleting(PUSH))), timedelta())
 
 
 def test_backup_is_deleted_with_its_push_secret_unless_the_store_was_released() -> None:
     keeping = with_spec(PUSH, deletionPolicy="None")
-    assert removal.unblock_store_deletion(PUSH)
-    assert removal.unblock_store_deletion(deleting(PUSH)) == removal.unblock_store_deletion(keeping) == ()
-    assert not removal.is_released(keeping)
-    released = seen(annotated(keeping, {removal.RELEASED: "true"}))
-    assert not deleted(decide_removal((removal.BACKUPS,), MARKS, PLANE, released))
-    assert deleted(decide_removal((removal.BACKUPS,), MARKS, None, released))
+    assert external_secrets.unblock_store_deletion(PUSH)
+    assert (
+        external_secrets.unblock_store_deletion(deleting(PUSH))
+        == external_secrets.unblock_store_deletion(keeping)
+        == ()
+    )
+    assert not external_secrets.is_released(keeping)
+    released = seen(annotated(keeping, {external_secrets.RELEASED: "true"}))
+    assert not deleted(decide_removal((external_secrets.BACKUPS,), MARKS, PLANE, released))
+    assert deleted(decide_removal((external_secrets.BACKUPS,), MARKS, None, released))
 
 
 def test_credential_is_delivered_only_from_the_orders_own_source_and_after_its_backup() -> None:
@@ -126,24 +133,25 @@ def test_claim_of_a_user_order_does_not_depend_on_its_status() -> None:
     assert user.reported_claim(ORDER, inputs().order, PLANE) == user.claim(PLANE, ORDER.name)
 
 
-def test_lockout_applies_to_its_namespace_until_this_request_is_undone() -> None:
-    def with_report(requested: datetime) -> lockout.Lockout:
-        lease = LOCKOUT.lease()
-        lease["metadata"]["annotations"][lockout.REPORT] = lockout.LockoutReport(
+def test_revoke_applies_to_its_namespace_until_this_request_is_undone() -> None:
+    def with_report(requested: datetime) -> request.RevokeRequest:
+        lease = REVOKE_REQUEST.lease()
+        lease["metadata"]["annotations"][request.REPORT] = request.RevokeReport(
             requested=requested, phase="Restored", entered=NOW
         ).text
-        return lockout.Lockout.from_lease(lease)
+        return request.RevokeRequest.from_lease(lease)
 
     assert with_report(ago(60)).revokes("openstack", "team-a", "")
     assert not with_report(NOW).revokes("openstack", "team-a", "")
-    assert not LOCKOUT.revokes("openstack", "team-b", "")
-    assert LOCKOUT.model_copy(update={"projects": {"KeystoneProject/atlas/1"}}).covers_projects
+    assert not REVOKE_REQUEST.revokes("openstack", "team-b", "")
+    assert REVOKE_REQUEST.model_copy(update={"projects": {"KeystoneProject/atlas/1"}}).covers_projects
 
 
-def test_lockout_finds_orders_by_their_children_and_follows_a_renamed_cluster() -> None:
+def test_revoke_finds_orders_by_their_children_and_follows_a_renamed_cluster() -> None:
     def names(*claims: Body) -> list[str]:
         return [
-            ref.name for ref in owners.owners(REGISTRY[ORDER.kind], LOCKOUT, [child, unlabeled], [*claims, unlabeled])
+            ref.name
+            for ref in owners.owners(REGISTRY[ORDER.kind], REVOKE_REQUEST, [child, unlabeled], [*claims, unlabeled])
         ]
 
     child, unlabeled = {"metadata": {"labels": MARKS.labels}}, {"metadata": {"labels": {}}}

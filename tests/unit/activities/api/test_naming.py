@@ -5,9 +5,9 @@ import unicodedata
 
 import pytest
 
-from activities.api.kinds import KORC_PROJECT
-from activities.api.naming import child_prefix, claim_name, keystone_name_key, ownership_labels
-from activities.api.order import OrderRef
+from activities.api.children.naming import child_prefix, claim_name, keystone_name_key, ownership_labels
+from activities.api.kubernetes.kinds import KORC_PROJECT
+from activities.api.orders.identity import OrderRef
 from activities.kinds.keystoneproject import manifests
 from activities.kinds.keystoneproject.kind import KIND
 from tests.support.things import order, plane, probe_name, project_manifests, project_name

@@ -5,12 +5,12 @@ from typing import Any
 
 import pytest
 
-from activities.api.kinds import EXTERNAL_SECRET, KORC_PROJECT, SECRET
-from activities.api.meta import Meta
-from activities.api.naming import ownership_labels
-from activities.api.ownership import OwnershipMarks, build_owner_references, describe_foreign_child, includes
+from activities.api.children.naming import ownership_labels
+from activities.api.children.ownership import OwnershipMarks, build_owner_references, describe_foreign_child, includes
+from activities.api.kubernetes.kinds import EXTERNAL_SECRET, KORC_PROJECT, SECRET
+from activities.api.kubernetes.meta import Meta
+from activities.api.specs.keystoneproject import KeystoneProjectSpec
 from activities.delivery.secret import marks_with_delivered_secret
-from activities.kinds.keystoneproject.spec import KeystoneProjectSpec
 from tests.support.things import order
 
 OURS = ownership_labels(order())

@@ -5,11 +5,11 @@ import json
 import pytest
 from temporalio.contrib.pydantic import pydantic_data_converter
 
-from activities.api.controlplane import REFERENCE_FINALIZER, ControlPlane, parse_plane
-from activities.api.order import OrderRef
-from activities.api.plane_spec import AssignmentFields
+from activities.api.orders.identity import OrderRef
+from activities.api.planes.controlplane import REFERENCE_FINALIZER, ControlPlane, parse_plane
+from activities.api.planes.plane_spec import AssignmentFields
 from activities.kinds.controlplane.eligibility import check_duplicate_database
-from activities.lockout.steps import _plane_for
+from activities.revoke.steps import _plane_for
 from deploy.local.parts.crds import load
 from tests import ROOT
 from tests.support.registry import REGISTRY

@@ -2,9 +2,9 @@
 
 import pytest
 
-from activities.api.decision import parse_child
-from activities.api.kinds import KORC_USER
-from activities.api.response_bodies import simplify_bodies
+from activities.api.kubernetes.kinds import KORC_USER
+from activities.api.steps.decision import parse_child
+from activities.api.text.response_bodies import simplify_bodies
 
 BEFORE = "Expected HTTP response code [201] when accessing [POST https://keystone/v3/users], but got 400 instead: "
 

@@ -2,9 +2,9 @@
 
 import pytest
 
-from activities.api.kinds import KORC_USER
+from activities.api.kubernetes.kinds import KORC_USER
+from activities.api.specs.mariadbdatabase import MariaDBDatabaseStatus
 from activities.kinds.keystoneuser.kind import KIND
-from activities.kinds.mariadbdatabase.spec import MariaDBDatabaseStatus
 
 
 @pytest.mark.parametrize("time", ["soon", "0000-01-01T00:00:00Z", "0001-01-01T00:00:00+01:00"])

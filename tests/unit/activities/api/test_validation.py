@@ -8,10 +8,10 @@ from typing import Any
 
 import pytest
 
-from activities.api.child import Child
-from activities.api.declaration import OrderKind
-from activities.api.kinds import SECRET
-from activities.api.meta import Meta
+from activities.api.children.model import Child
+from activities.api.kubernetes.kinds import SECRET
+from activities.api.kubernetes.meta import Meta
+from activities.api.orders.declaration import OrderKind
 from activities.api.validation.objects import STATUS, well_formed_status
 from activities.api.validation.order import ValidatedOrder, validate_order
 from tests.support.admission.corpus import Case, all_cases, mutated

@@ -4,8 +4,8 @@ from datetime import timedelta
 
 import pytest
 
-from activities.api.decision import Observed, parse_child
-from activities.api.times import rfc3339
+from activities.api.steps.decision import Observed, parse_child
+from activities.api.text.times import rfc3339
 from activities.kinds.mariadbdatabase.removal import DATABASES, FETCHES
 from activities.kinds.rabbitmqvhost.topology import SECRETS, USERS
 from tests.support.things import NOW, condition

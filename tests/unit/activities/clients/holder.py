@@ -13,7 +13,7 @@ import time
 from pathlib import Path
 from typing import Any
 
-from activities.api.openbao import OpenBaoAddress
+from activities.api.planes.openbao import OpenBaoAddress
 from activities.clients.kube.clusters import connect_management, connect_target
 from activities.clients.openbao.sessions import OpenBao
 from tests.support.fakes.scripted_openbao import NAME

@@ -12,7 +12,7 @@ import pytest_asyncio
 import yaml
 from aiohttp import web
 
-from activities.api.kinds import KORC_PROJECT, Kind
+from activities.api.kubernetes.kinds import KORC_PROJECT, Kind
 from activities.clients.kube import clusters
 from activities.clients.kube.cluster import Cluster, Object
 from activities.clients.kube.clusters import REGISTRATION_LABEL, Clusters, connect_target

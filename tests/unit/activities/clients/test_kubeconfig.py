@@ -10,7 +10,7 @@ import pytest
 import yaml
 from cryptography.hazmat.primitives import serialization
 
-from activities.api.kinds import KEYSTONE_PROJECT
+from activities.api.kubernetes.kinds import KEYSTONE_PROJECT
 from activities.clients.errors import ClusterError
 from activities.clients.kube import kubeconfig, transport
 from activities.clients.kube.cluster import Cluster, Object

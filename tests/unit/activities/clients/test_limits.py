@@ -8,7 +8,7 @@ from contextlib import aclosing, asynccontextmanager
 
 import pytest
 
-from activities.api.kinds import CONTROL_PLANE, KEYSTONE_PROJECT, SECRET
+from activities.api.kubernetes.kinds import CONTROL_PLANE, KEYSTONE_PROJECT, SECRET
 from activities.clients import slots
 from activities.clients.errors import ClusterError, ImplausibleResponse, ListTooLarge
 from activities.clients.kube import bodies, connection, reads, transport

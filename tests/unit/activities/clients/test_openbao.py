@@ -20,7 +20,7 @@ import pytest
 from opentelemetry import trace
 from prometheus_client.parser import text_string_to_metric_families
 
-from activities.api.openbao import OpenBaoAddress
+from activities.api.planes.openbao import OpenBaoAddress
 from activities.clients.errors import OpenBaoError, UsersNotRevoked
 from activities.clients.openbao.connection import _describe_cause, build_tls_context
 from activities.clients.openbao.sessions import OpenBao

@@ -9,7 +9,7 @@ import pytest
 from aiohttp import web
 from temporalio.exceptions import ApplicationError
 
-from activities.api.kinds import KEYSTONE_PROJECT, SECRET
+from activities.api.kubernetes.kinds import KEYSTONE_PROJECT, SECRET
 from activities.clients.errors import ClusterError, Overloaded
 from activities.engine.errors import as_application_errors
 from tests.support import clock

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from activities.api.kinds import KEYSTONE_PROJECT
+from activities.api.kubernetes.kinds import KEYSTONE_PROJECT
 from activities.clients.errors import ClusterError
 from activities.clients.kube import connection
 from activities.clients.kube import plugin as plugins

@@ -8,7 +8,7 @@ from datetime import timedelta
 import pytest
 from temporalio.testing import ActivityEnvironment
 
-from activities.api.kinds import CONTROL_PLANE, Kind
+from activities.api.kubernetes.kinds import CONTROL_PLANE, Kind
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Object
 from tests.support.fakes.apiserver import FakeApiServer

@@ -10,8 +10,8 @@ from aiohttp import ServerDisconnectedError, web
 from opentelemetry import trace
 from temporalio.testing import ActivityEnvironment
 
-from activities.api.kinds import KEYSTONE_PROJECT
-from activities.api.openbao import TAKEN
+from activities.api.kubernetes.kinds import KEYSTONE_PROJECT
+from activities.api.planes.openbao import TAKEN
 from activities.clients.errors import StepError
 from activities.clients.openbao.sessions import OpenBao
 from activities.clients.telemetry import request_span

@@ -5,7 +5,7 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from activities.api.kinds import KEYSTONE_PROJECT, MARIADB, NAMESPACE, SECRET
+from activities.api.kubernetes.kinds import KEYSTONE_PROJECT, MARIADB, NAMESPACE, SECRET
 from activities.clients.errors import ClusterError
 from activities.clients.kube import transport
 from activities.clients.kube.cluster import Cluster

@@ -6,7 +6,7 @@ from contextlib import asynccontextmanager
 
 import pytest
 
-from activities.api.kinds import KORC_PROJECT, KORC_USER, Kind
+from activities.api.kubernetes.kinds import KORC_PROJECT, KORC_USER, Kind
 from activities.clients.errors import ClusterError
 from activities.clients.kube import watches
 from activities.clients.kube.watches import Event, SharedWatches

@@ -4,8 +4,8 @@ from datetime import timedelta
 
 import pytest
 
-from activities.api.decision import Body
-from activities.api.times import rfc3339
+from activities.api.steps.decision import Body
+from activities.api.text.times import rfc3339
 from activities.delivery.expiry import Expiry, expiry_of
 from tests.support.expiry import DAY, HOUR, SECOND, START, credential, with_status
 from tests.support.registry import REGISTRY

@@ -4,12 +4,12 @@ from dataclasses import replace
 
 import pytest
 
-from activities.api.decision import reference
-from activities.api.kinds import KORC_USER, SECRET
-from activities.keystone.child import managed_manifest
+from activities.api.kubernetes.kinds import KORC_USER, SECRET
+from activities.api.specs.keystoneuser import KeystoneUserSpec, KeystoneUserStatus
+from activities.api.steps.decision import reference
+from activities.keystone.children.lifecycle import managed_manifest
 from activities.keystone.logins import passwords
 from activities.kinds.keystoneuser import decide
-from activities.kinds.keystoneuser.spec import KeystoneUserSpec, KeystoneUserStatus
 from tests.support.decisions.generations import Story
 from tests.support.decisions.service_orders import DONE, Live
 from tests.support.decisions.tenants import MINIMAL, children

@@ -1,8 +1,8 @@
 """Finds the objects with which a secret store authenticates."""
 
-from activities.api.kinds import SECRET, SERVICE_ACCOUNT
-from activities.api.openbao import tenant_store
-from activities.delivery.removal import credentials_of
+from activities.api.kubernetes.kinds import SECRET, SERVICE_ACCOUNT
+from activities.api.planes.openbao import tenant_store
+from activities.delivery.external_secrets import credentials_of
 
 
 def test_credentials_of_a_store_are_its_secrets_and_service_account_in_the_namespace() -> None:

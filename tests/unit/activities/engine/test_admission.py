@@ -1,4 +1,4 @@
-"""Admission finds an order's claim and lockout under each name of its cluster, and under no other."""
+"""Admission finds an order's claim and revoke request under each name of its cluster, and under no other."""
 
 import asyncio
 from contextlib import nullcontext
@@ -11,10 +11,8 @@ from unittest.mock import AsyncMock
 import pytest
 from temporalio.exceptions import ApplicationError
 
-from activities.api.controlplane import PAUSED
-from activities.api.decision import ObjectKey
-from activities.api.declaration import own_claim
-from activities.api.kinds import (
+from activities.api.children.naming import ownership_labels
+from activities.api.kubernetes.kinds import (
     CONTROL_PLANE,
     KEYSTONE_PROJECT,
     KEYSTONE_ROLE_ASSIGNMENT,
@@ -24,30 +22,32 @@ from activities.api.kinds import (
     LEASE,
     NAMESPACE,
 )
-from activities.api.lockout import Lockout, LockoutReport
-from activities.api.naming import ownership_labels
-from activities.api.order import OrderRef
-from activities.api.payloads import AdmissionResult, LifecycleState, ObservedOrder
-from activities.api.requests import ROTATE, ROTATE_NOW
+from activities.api.orders.declaration import own_claim
+from activities.api.orders.identity import OrderRef
+from activities.api.orders.requests import ROTATE, ROTATE_NOW
+from activities.api.planes.controlplane import PAUSED
+from activities.api.revoke.request import RevokeReport, RevokeRequest
+from activities.api.steps.decision import ObjectKey
+from activities.api.steps.payloads import AdmissionResult, LifecycleState, ObservedOrder
 from activities.clients.errors import ClusterError
 from activities.clients.kube.clusters import Clusters
 from activities.engine import claims
 from activities.engine.activities import OrderActivities
-from activities.engine.admission import LockoutReader, plane_of_tenant, with_lifted_pause, with_rotation
+from activities.engine.admission import RevokeRequestReader, plane_of_tenant, with_lifted_pause, with_rotation
+from activities.engine.blockers import check_deletion_blockers
 from activities.engine.cluster_names import ChildLocator, ClusterNames, ClusterUnreachable
 from activities.engine.errors import StepObsolete
-from activities.engine.references import check_deletion_blockers
 from activities.engine.writer import Writer
-from activities.keystone.child import managed_manifest
-from activities.keystone.steps import membership
+from activities.keystone.children.lifecycle import managed_manifest
+from activities.kinds import membership
 from activities.kinds.keystoneproject import manifests
-from activities.lockout.steps import LockoutPassRunner
+from activities.revoke.steps import RevokePassRunner
 from tests.support import clock
 from tests.support.decisions.objects import ID, ORDER, PLANE, inputs
 from tests.support.fakes.apiserver import FakeApiServer
 from tests.support.registry import REGISTRY
 from tests.support.runner import Runner
-from tests.support.steps.admission import NEW, OLD, Registered, lockout
+from tests.support.steps.admission import NEW, OLD, Registered, revoke_request
 from tests.support.steps.contexts import context, has_written, put, with_order
 from tests.support.things import NOW, order, plane
 from tests.support.world import run
@@ -115,13 +115,13 @@ async def test_order_is_reconciled_only_under_the_oldest_name_of_its_cluster() -
 
 
 @clock.virtual
-async def test_lockout_follows_a_renamed_cluster_and_spares_other_clusters() -> None:
+async def test_revoke_follows_a_renamed_cluster_and_spares_other_clusters() -> None:
     clusters = Registered(new=FakeApiServer()).renamed("new", "old")
     for name, holder in ((CLAIM, OLD), ("unrelated", order(cluster="other"))):
         await claims.claim(clusters.management, "openstack", name, holder.workflow_id, ownership_labels(holder))
     for cluster in ("", "old", "other"):
-        await clusters.management.create(LEASE, lockout(cluster).lease())
-    reader = LockoutReader(clusters, REGISTRY, ClusterNames(clusters, REGISTRY))
+        await clusters.management.create(LEASE, revoke_request(cluster).lease())
+    reader = RevokeRequestReader(clusters, REGISTRY, ClusterNames(clusters, REGISTRY))
     assert [each.cluster for each in await reader.read(NEW, ObservedOrder(), PLANE)] == ["old"]
 
 
@@ -183,11 +183,11 @@ async def test_order_that_is_paused_or_fits_no_label_gets_no_finalizer(
 
 
 @clock.virtual
-async def test_locked_out_order_is_rejected() -> None:
+async def test_revoked_order_is_rejected() -> None:
     clusters = Registered()
     await assign(clusters, ORDER)
     await place(clusters, ORDER)
-    await clusters.management.create(LEASE, lockout().lease())
+    await clusters.management.create(LEASE, revoke_request().lease())
     assert (await run(OrderActivities(clusters, Runner(clusters)).admit, ORDER)).refused[0].reason == "AccessRevoked"
 
 
@@ -215,21 +215,21 @@ async def test_failed_release_is_not_blamed_on_a_namespace_that_exists(
 
 @pytest.mark.parametrize("change", ["", "undone", "replaced", "deleted"])
 @clock.virtual
-async def test_pass_of_a_lockout_writes_only_while_its_request_stands(change: str) -> None:
+async def test_pass_of_revoke_writes_only_while_its_request_stands(change: str) -> None:
     ctx = context(KEYSTONE_USER)
     user = managed_manifest(ctx.children, KORC_USER, "user", {"name": "ann"})
     await put(ctx, user)
     await ctx.management.patch(*ObjectKey.of(user), {"status": {"id": ID}}, sub="status")
     uid = "former"
     if change != "deleted":
-        lease = await ctx.management.create(LEASE, lockout(undo=change == "undone").lease())
+        lease = await ctx.management.create(LEASE, revoke_request(undo=change == "undone").lease())
         uid = uid if change == "replaced" else lease["metadata"]["uid"]
 
-    async def one_pass(request: Lockout) -> None:
+    async def one_pass(request: RevokeRequest) -> None:
         with pytest.raises(StepObsolete) if change else nullcontext():
-            await LockoutPassRunner(Runner(ctx.clusters)).run(request, [PLANE])
+            await RevokePassRunner(Runner(ctx.clusters)).run(request, [PLANE])
 
-    assert await has_written(ctx, run(one_pass, lockout(uid=uid))) is (not change)
+    assert await has_written(ctx, run(one_pass, revoke_request(uid=uid))) is (not change)
 
 
 @pytest.mark.parametrize("annotation", [ROTATE, ROTATE_NOW])
@@ -246,7 +246,7 @@ def test_annotation_requests_a_rotation_only_if_it_names_the_live_credential(ann
 
 @pytest.mark.parametrize(("intact", "is_lifted"), [("uid-1/0", True), ("uid-1/7", False)])
 def test_undo_lifts_a_pause_only_for_the_spec_that_was_complete(intact: str, is_lifted: bool) -> None:
-    undo = lockout(intact={intact}, report=LockoutReport(requested=NOW, phase="Restoring", entered=NOW))
+    undo = revoke_request(intact={intact}, report=RevokeReport(requested=NOW, phase="Restoring", entered=NOW))
     assert (
         with_lifted_pause(AdmissionResult(state=LifecycleState.PRESENT, order=inputs().order), [undo]).order.restoring
         is is_lifted

@@ -9,15 +9,15 @@ from unittest import mock
 import pytest
 import yaml
 
-from activities.api.kinds import KEYSTONE_PROJECT, KORC_PROJECT, LEASE, SECRET
-from activities.api.naming import ownership_labels
-from activities.api.payloads import ObservedOrder
+from activities.api.children.naming import ownership_labels
+from activities.api.kubernetes.kinds import KEYSTONE_PROJECT, KORC_PROJECT, LEASE, SECRET
+from activities.api.steps.payloads import ObservedOrder
 from activities.clients.errors import ClusterError
 from activities.clients.kube import kubeconfig
 from activities.clients.kube.cluster import Cluster
 from activities.clients.kube.clusters import REGISTRATION_LABEL, Clusters
 from activities.engine import claims
-from activities.engine.admission import LockoutReader
+from activities.engine.admission import RevokeRequestReader
 from activities.engine.cluster_names import NO_CHILDREN, ChildLocator, ClusterNames, ClusterUnreachable
 from activities.kinds.keystoneproject import manifests
 from deploy.local.authority import authority
@@ -25,7 +25,7 @@ from tests.support import clock
 from tests.support.decisions.objects import PLANE, inputs
 from tests.support.fakes.apiserver import FakeApiServer
 from tests.support.registry import REGISTRY
-from tests.support.steps.admission import Registered, lockout
+from tests.support.steps.admission import Registered, revoke_request
 from tests.support.tenants import encoded
 from tests.support.things import order
 
@@ -272,21 +272,21 @@ async def test_claim_of_the_management_cluster_is_never_taken_over():
 @pytest.mark.parametrize("evidence", ["previousNames", "a claim that an earlier release has transferred"])
 @pytest.mark.parametrize(("revoked", "applies"), [("old", True), ("new", True), ("copy", False), ("", False)])
 @clock.virtual
-async def test_lockout_applies_under_every_name_of_its_cluster_and_reading_it_writes_nothing(
-    evidence, revoked, applies
-):
+async def test_revoke_applies_under_every_name_of_its_cluster_and_reading_it_writes_nothing(evidence, revoked, applies):
     clusters = Registered(copy=server(), new=server())
     if evidence == "previousNames":
         await claimed(clusters.renamed("new", "old"), "old")
     else:
         await claimed(clusters, "new", labelled="old")
-    await clusters.management.create(LEASE, lockout(revoked).lease())
+    await clusters.management.create(LEASE, revoke_request(revoked).lease())
     before = clusters.management.version
     names = ClusterNames(clusters, REGISTRY)
     for name in (order().name, "a-new-order"):
         assert (
             bool(
-                await LockoutReader(clusters, REGISTRY, names).read(order(name, cluster="new"), ObservedOrder(), PLANE)
+                await RevokeRequestReader(clusters, REGISTRY, names).read(
+                    order(name, cluster="new"), ObservedOrder(), PLANE
+                )
             )
             is applies
         )

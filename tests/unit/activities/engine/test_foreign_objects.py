@@ -7,10 +7,10 @@ from unittest.mock import Mock
 
 import pytest
 
-from activities.api.decision import Body, ObjectKey, Write, WriteOperation, reference, reference_to
-from activities.api.kinds import KORC_DOMAIN, KORC_PROJECT, KORC_ROLE, KORC_USER, LEASE, SECRET, Kind
-from activities.api.order import OrderRef
-from activities.api.removal import RemovalDecision
+from activities.api.children.removal import RemovalDecision
+from activities.api.kubernetes.kinds import KORC_DOMAIN, KORC_PROJECT, KORC_ROLE, KORC_USER, LEASE, SECRET, Kind
+from activities.api.orders.identity import OrderRef
+from activities.api.steps.decision import Body, ObjectKey, Write, WriteOperation, reference, reference_to
 from activities.clients.errors import ClusterError, NotServed
 from activities.delivery.steps import secrets
 from activities.engine import claims

@@ -13,10 +13,10 @@ from unittest.mock import AsyncMock
 import pytest
 from temporalio.testing import ActivityEnvironment
 
-from activities.api.controlplane import PAUSED, ControlPlane
-from activities.api.kinds import CONTROL_PLANE, KEYSTONE_SERVICE, Kind
-from activities.api.order import OrderRef
-from activities.api.payloads import STEP_DEADLINE, ObservedOrder, PrefixState, StepInput
+from activities.api.kubernetes.kinds import CONTROL_PLANE, KEYSTONE_SERVICE, Kind
+from activities.api.orders.identity import OrderRef
+from activities.api.planes.controlplane import PAUSED, ControlPlane
+from activities.api.steps.payloads import STEP_DEADLINE, ObservedOrder, PrefixState, StepInput
 from activities.clients.kube.cluster import Cluster
 from activities.clients.kube.clusters import Clusters
 from activities.clients.kube.reads import SharedReads

@@ -27,9 +27,9 @@ MODULES = {
 }
 WRITES = sorted(name for name, _ in inspect.getmembers(Writer, inspect.iscoroutinefunction))
 
-# These modules are no steps. They write the order's finalizer and status, a renamed cluster's claim, and a lockout's
-# report, each bound to the uid or version that they have read.
-SHARED_ACTIVITIES = {"engine/activities.py", "engine/cluster_names.py", "engine/origins.py", "lockout/steps.py"}
+# These modules are no steps. They write the order's finalizer and status, a renamed cluster's claim, and a revoke
+# request's report, each bound to the uid or version that they have read.
+SHARED_ACTIVITIES = {"engine/activities.py", "engine/cluster_names.py", "engine/origins.py", "revoke/steps.py"}
 
 
 def modules_with(matches: Callable[[ast.AST, set[str]], bool]) -> set[str]:
@@ -78,7 +78,7 @@ def test_only_the_owners_of_a_write_guard_create_a_writer() -> None:
 
 def test_only_three_cleanups_skip_the_write_guard() -> None:
     skipping = modules_with(lambda node, _: isinstance(node, ast.Attribute) and node.attr == "unguarded")
-    assert skipping == {"engine/claims.py", "kinds/mariadbdatabase/steps/revocation.py", "workloads/steps.py"}
+    assert skipping == {"engine/child_prefixes.py", "kinds/mariadbdatabase/steps/revocation.py", "workloads/steps.py"}
 
 
 @pytest.mark.parametrize("write", WRITES)

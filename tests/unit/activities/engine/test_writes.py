@@ -11,10 +11,11 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 from temporalio.exceptions import ApplicationError
 
-from activities.api.child import Child
-from activities.api.children import REQUESTED, REVOKED
-from activities.api.decision import Body, Decision, ObjectKey, Write, WriteOperation, patch, reference, write
-from activities.api.kinds import (
+from activities.api.children.manifests import REQUESTED, REVOKED
+from activities.api.children.model import Child
+from activities.api.children.naming import CLAIMS, EXACT
+from activities.api.children.removal import RemovalDecision
+from activities.api.kubernetes.kinds import (
     BROKER_VHOST,
     KEYSTONE_APPLICATION_CREDENTIAL,
     KEYSTONE_ROLE_ASSIGNMENT,
@@ -33,27 +34,26 @@ from activities.api.kinds import (
     SECRET_STORE,
     SERVICE_ACCOUNT,
 )
-from activities.api.lockout import Lockout
-from activities.api.naming import CLAIMS, EXACT
-from activities.api.openbao import PLANE_NAME, PLANE_NAMESPACE
-from activities.api.removal import RemovalDecision
-from activities.api.verdict import not_ready
+from activities.api.orders.verdict import not_ready
+from activities.api.planes.openbao import PLANE_NAME, PLANE_NAMESPACE
+from activities.api.revoke.request import RevokeRequest
+from activities.api.steps.decision import Body, Decision, ObjectKey, Write, WriteOperation, patch, reference, write
 from activities.clients.errors import ClusterError, Conflict, NotServed
 from activities.delivery.secret import delivered_reference
 from activities.delivery.steps import stores
 from activities.delivery.steps.secrets import read_value, request_generation
-from activities.engine import claims, references, teardown
+from activities.engine import blockers, child_prefixes, claims, references, teardown
 from activities.engine.context import ProbeFilter, StepContext, StepOptions
-from activities.keystone import projects, resync
-from activities.keystone.child import import_manifest, managed_manifest
+from activities.keystone import projects
+from activities.keystone.children.lifecycle import import_manifest, managed_manifest
 from activities.keystone.declared import DOMAINS, PROJECTS
 from activities.keystone.logins import passwords
-from activities.keystone.steps import credentials, cutoffs
+from activities.keystone.lookups import drift
+from activities.keystone.steps import credentials
 from activities.keystone.steps.logins import deliver_password_of_unready_user
 from activities.keystone.steps.projects import prepare_project_deletion
 from activities.kinds.controlplane import steps
 from activities.kinds.keystoneproject.steps import provision_project
-from activities.kinds.keystoneroleassignment.teardown import withdraw_role
 from activities.kinds.keystoneservice import manifests as service
 from activities.kinds.keystoneservice.identity import FormerIdentity
 from activities.kinds.keystoneservice.steps.account import (
@@ -65,6 +65,8 @@ from activities.kinds.keystoneservice.steps.catalog import provision_catalog
 from activities.kinds.keystoneservice.steps.context import ACCOUNT, BlockReadResult, ServiceContext
 from activities.kinds.keystoneuser.steps import deliver_password, provision_user
 from activities.kinds.rabbitmqvhost.steps.provision import request_vhost_user
+from activities.revoke.cutoffs import keystone
+from activities.revoke.cutoffs.keystone import withdraw_role
 from tests.support import clock
 from tests.support.decisions.objects import (
     CHILDREN,
@@ -169,7 +171,7 @@ async def test_claims_are_released_only_under_the_guard() -> None:
     ctx = context()
     await claims.claim(ctx.management, "openstack", "claim", ORDER.workflow_id, MARKS.labels)
     assert not await has_written(ctx, teardown.remove(replace(ctx, guard=None), REGISTRY))
-    await writes_only_under_guard(ctx, lambda ctx: teardown._release_claims(ctx, claims.PrefixOwner()))
+    await writes_only_under_guard(ctx, lambda ctx: teardown._release_claims(ctx, child_prefixes.PrefixOwner()))
 
 
 @clock.virtual
@@ -407,27 +409,27 @@ async def test_cluster_name_is_written_only_under_the_guard() -> None:
     await writes_only_under_guard(ctx, StepContext.record_cluster)
 
 
-@pytest.mark.parametrize("cutoff", [cutoffs.withdraw_roles, withdraw_role], ids=["service", "assignment"])
+@pytest.mark.parametrize("cutoff", [keystone.withdraw_roles, withdraw_role], ids=["service", "assignment"])
 @pytest.mark.parametrize("undo", [True, False])
 @clock.virtual
 async def test_undo_revokes_no_role(cutoff: Any, undo: bool) -> None:
     ctx = context(KEYSTONE_ROLE_ASSIGNMENT)
     await put(ctx, managed_manifest(ctx.children, KORC_ROLE_ASSIGNMENT, "assignment", {"projectRef": "project"}))
-    lockout = Lockout(plane_namespace="openstack", namespace="team-a", since=NOW, requested=NOW, undo=undo)
-    assert await has_written(ctx, cutoff(ctx, lockout)) is not undo
+    revoke_request = RevokeRequest(plane_namespace="openstack", namespace="team-a", since=NOW, requested=NOW, undo=undo)
+    assert await has_written(ctx, cutoff(ctx, revoke_request)) is not undo
 
 
 @clock.virtual
 async def test_undo_waits_for_the_revocation_of_a_credential_whose_secret_stays_until_then() -> None:
     ctx = context(KEYSTONE_APPLICATION_CREDENTIAL)
     value = ctx.children.child(SECRET, "secret-v1")
-    undo = Lockout(plane_namespace="openstack", namespace="team-a", since=NOW, requested=NOW, undo=True)
+    undo = RevokeRequest(plane_namespace="openstack", namespace="team-a", since=NOW, requested=NOW, undo=True)
     await put(ctx, value)
-    await cutoffs.revoke_credentials(ctx, undo)
+    await keystone.revoke_credentials(ctx, undo)
     assert await get(ctx, value) is None
     await put(ctx, value)
     await put(ctx, managed_manifest(ctx.children, KORC_APPLICATION_CREDENTIAL, "credential-v1", {"userRef": "user"}))
-    assert (await cutoffs.revoke_credentials(ctx, undo)).linger
+    assert (await keystone.revoke_credentials(ctx, undo)).linger
     assert await get(ctx, value)
 
 
@@ -501,7 +503,7 @@ async def test_claim_of_a_removed_block_is_released(step: Any, claimed: str) -> 
 def test_foreign_object_with_the_name_of_a_probe_is_not_hidden_from_the_step() -> None:
     screen, probe = (
         ProbeFilter(REGISTRY[ORDER.kind].inspection, MARKS),
-        imported(KORC_PROJECT, f"project{resync.SUFFIX}"),
+        imported(KORC_PROJECT, f"project{drift.SUFFIX}"),
     )
     assert screen.admit(foreign(probe))
     assert not screen.admit(probe)
@@ -521,7 +523,7 @@ async def test_poll_runs_no_compensation_once_the_plane_is_gone(monkeypatch) -> 
 async def test_referring_order_is_assumed_to_have_children_if_no_kind_would_show_them() -> None:
     ctx = context()
     without_child = SimpleNamespace(child=None, source=ctx.kind.resource)
-    assert await references._has_children(ctx, without_child, deadline=0)
+    assert await blockers._has_children(ctx, without_child, deadline=0)
 
 
 @clock.virtual

@@ -2,10 +2,9 @@
 
 from typing import Any
 
-from activities.api.child import Child
-from activities.api.children import ChildState, Phase
-from activities.api.decision import Body, WriteOperation
-from activities.api.kinds import (
+from activities.api.children.model import Child
+from activities.api.children.state import ChildState, Phase
+from activities.api.kubernetes.kinds import (
     KORC_APPLICATION_CREDENTIAL,
     KORC_DOMAIN,
     KORC_PROJECT,
@@ -15,10 +14,11 @@ from activities.api.kinds import (
     KORC_USER,
     Kind,
 )
-from activities.keystone import adoption, ids, legacy, updates
-from activities.keystone import child as keystone_child
-from activities.keystone.probing import ManagedResource, MessageParts
-from activities.keystone.provisioning import decide_managed_resource
+from activities.api.steps.decision import Body, WriteOperation
+from activities.keystone.children import adoption, ids, legacy, updates
+from activities.keystone.children import lifecycle as keystone_child
+from activities.keystone.children.provisioning import decide_managed_resource
+from activities.keystone.lookups.collisions import ManagedResource, MessageParts
 from tests.support.decisions.objects import (
     CHILDREN,
     ID,

@@ -2,9 +2,9 @@
 
 import pytest
 
-from activities.api.decision import parse_child
-from activities.api.kinds import KORC_PROJECT, KORC_USER
-from activities.keystone.child import state_of
+from activities.api.kubernetes.kinds import KORC_PROJECT, KORC_USER
+from activities.api.steps.decision import parse_child
+from activities.keystone.children.lifecycle import state_of
 
 
 @pytest.mark.parametrize(

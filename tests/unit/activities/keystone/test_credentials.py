@@ -8,10 +8,9 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 from temporalio.exceptions import ApplicationError
 
-from activities.api.children import REQUESTED
-from activities.api.controlplane import PAUSED
-from activities.api.decision import reference
-from activities.api.kinds import (
+from activities.api.children.manifests import REQUESTED
+from activities.api.children.naming import CLAIMS
+from activities.api.kubernetes.kinds import (
     CLUSTER_SECRET_STORE,
     KORC_APPLICATION_CREDENTIAL,
     KORC_DOMAIN,
@@ -20,20 +19,21 @@ from activities.api.kinds import (
     PUSH_SECRET,
     SECRET,
 )
-from activities.api.naming import CLAIMS
-from activities.api.payloads import RotationRequest
-from activities.api.requests import ROTATE, ROTATE_NOW
-from activities.api.rotation import DELIVERED_EXPIRY
-from activities.api.secret import LoginSecretSpec
-from activities.delivery.removal import RELEASED
+from activities.api.kubernetes.secret import LoginSecretSpec
+from activities.api.orders.requests import ROTATE, ROTATE_NOW
+from activities.api.orders.rotation import DELIVERED_EXPIRY
+from activities.api.planes.controlplane import PAUSED
+from activities.api.steps.decision import reference
+from activities.api.steps.payloads import RotationRequest
+from activities.delivery.external_secrets import RELEASED
 from activities.delivery.steps import stores
 from activities.delivery.steps.secrets import with_values
 from activities.engine import claims
 from activities.engine.context import StepContext
+from activities.keystone.deletion.choice_of_login import LOGIN
 from activities.keystone.logins.clouds import NOT_PUBLISHED
 from activities.keystone.logins.passwords import GENERATION
-from activities.keystone.revocation import LOGIN
-from activities.keystone.steps import credentials, logins, removal
+from activities.keystone.steps import credentials, deletion, logins
 from activities.kinds.keystoneapplicationcredential import teardown
 from activities.kinds.keystoneroleassignment import steps as keystoneroleassignment
 from tests.support import clock
@@ -272,9 +272,9 @@ async def test_account_waits_for_keystones_ca_before_it_creates_an_application_c
 @clock.virtual
 async def test_claimant_of_a_user_is_found_in_the_accounts_own_domain() -> None:
     ctx = context(account={"domainName": "services"})
-    name = removal.claim_name(PLANE.key, "User", "services", "ann")
+    name = deletion.claim_name(PLANE.key, "User", "services", "ann")
     await claims.claim(ctx.management, PLANE.namespace, name, "another", {"order": "another"})
-    assert (await removal._claimant_labels(ctx, "ann")).get("order") == "another"
+    assert (await deletion._claimant_labels(ctx, "ann")).get("order") == "another"
 
 
 @clock.virtual

@@ -4,8 +4,8 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 from sqlalchemy import make_url
 
-from activities.api.address import Address
-from activities.api.secret import LoginSecretSpec
+from activities.api.kubernetes.address import Address
+from activities.api.kubernetes.secret import LoginSecretSpec
 from activities.keystone.logins import clouds
 from activities.kinds.mariadbdatabase import delivery
 from tests.support.decisions.databases import ordered

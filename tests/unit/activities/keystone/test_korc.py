@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from activities.api.decision import Observed
+from activities.api.steps.decision import Observed
 from activities.keystone.korc import (
     CLEARINGS,
     UNLATCHED_AT,

@@ -4,13 +4,14 @@ from dataclasses import replace
 from datetime import timedelta
 from types import SimpleNamespace
 
-from activities.api.child import Child
-from activities.api.decision import WriteOperation, reference_to
-from activities.api.kinds import KORC_DOMAIN, KORC_PROJECT, KORC_ROLE, KORC_USER
-from activities.keystone import korc, lookup, resync
-from activities.keystone.child import decide_import, import_manifest
-from activities.keystone.lookup import Lookup, LookupPending, ResourceFound, ResourceGone, look_up
-from activities.keystone.resync import DriftCheck
+from activities.api.children.model import Child
+from activities.api.kubernetes.kinds import KORC_DOMAIN, KORC_PROJECT, KORC_ROLE, KORC_USER
+from activities.api.steps.decision import WriteOperation, reference_to
+from activities.keystone import korc
+from activities.keystone.children.lifecycle import decide_import, import_manifest
+from activities.keystone.lookups import drift, existence
+from activities.keystone.lookups.drift import DriftCheck
+from activities.keystone.lookups.existence import Lookup, LookupPending, ResourceFound, ResourceGone, look_up
 from tests.support.decisions.objects import (
     CHILDREN,
     ID,
@@ -82,7 +83,7 @@ def test_result_expires() -> None:
     assert isinstance(look_up(expiring, seen(PROBE)), ResourceFound)
     assert deleted(look_up(expiring, seen(reporting(PROBE, succeeded(60))))) == ["probe"]
     for probe in (unreported(PROBE), reporting(PROBE, NOT_FOUND), aged(reporting(PROBE, ()), 60)):
-        assert not lookup.is_fresh(probe, NOW)
+        assert not existence.is_fresh(probe, NOW)
 
 
 def test_probe_with_an_outdated_credential_gets_the_current_one() -> None:
@@ -91,18 +92,18 @@ def test_probe_with_an_outdated_credential_gets_the_current_one() -> None:
 
 
 def test_resync_discards_only_its_own_probes_and_forces_only_a_stuck_deletion() -> None:
-    probe = imported(KORC_USER, f"user{resync.SUFFIX}")
-    assert resync.own_probes(CHILDREN, seen(probe)) == [probe]
-    assert not resync.own_probes(CHILDREN, seen(foreign(probe)))
-    assert deleted(resync.discard(probe, seen()))
-    assert not resync.discard(deleting(probe), seen())
-    assert resync.discard(deleting(probe), seen(now=ago(-60)))
-    assert resync.discard(deleting(reporting(probe, retrying())), seen())
+    probe = imported(KORC_USER, f"user{drift.SUFFIX}")
+    assert drift.own_probes(CHILDREN, seen(probe)) == [probe]
+    assert not drift.own_probes(CHILDREN, seen(foreign(probe)))
+    assert deleted(drift.discard(probe, seen()))
+    assert not drift.discard(deleting(probe), seen())
+    assert drift.discard(deleting(probe), seen(now=ago(-60)))
+    assert drift.discard(deleting(reporting(probe, retrying())), seen())
 
 
 def test_steps_list_the_kind_that_the_proof_has() -> None:
     for over in (PLANE, PLANE.model_copy(update={"keystone_id": ID})):
-        assert lookup.proof_for("proof", KORC_USER, MARKS, over, over.cred_ref)["kind"] == lookup.proof_kind(over)
+        assert existence.proof_for("proof", KORC_USER, MARKS, over, over.cred_ref)["kind"] == existence.proof_kind(over)
 
 
 def test_probe_is_repeated_if_its_proof_fails_after_it_has_resolved() -> None:
@@ -121,8 +122,8 @@ def test_import_is_woken_only_after_a_404_or_an_overdue_refresh() -> None:
 
 
 def test_proof_imports_a_role_if_the_keystone_is_identified() -> None:
-    assert lookup.proof_kind(SimpleNamespace(keystone_id="id")) == KORC_ROLE
-    assert lookup.proof_kind(SimpleNamespace(keystone_id="")) == KORC_DOMAIN
+    assert existence.proof_kind(SimpleNamespace(keystone_id="id")) == KORC_ROLE
+    assert existence.proof_kind(SimpleNamespace(keystone_id="")) == KORC_DOMAIN
 
 
 def test_resync_does_not_inspect_a_foreign_child() -> None:
@@ -133,5 +134,5 @@ def test_resync_does_not_inspect_a_foreign_child() -> None:
 
 def test_resync_does_not_trust_a_foreign_probe() -> None:
     probe = imported(KORC_PROJECT, "probe", name="shop")
-    assert resync._wait_for_imports([reference_to(probe)], CHILDREN, seen(probe)) is None
-    assert resync._wait_for_imports([reference_to(probe)], CHILDREN, seen(foreign(probe))).failure
+    assert drift._wait_for_imports([reference_to(probe)], CHILDREN, seen(probe)) is None
+    assert drift._wait_for_imports([reference_to(probe)], CHILDREN, seen(foreign(probe))).failure

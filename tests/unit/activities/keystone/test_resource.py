@@ -5,20 +5,20 @@ from typing import Any
 
 import pytest
 
-from activities.api.child import Child
-from activities.api.decision import Body, Decision, ObjectKey, Observed, WriteOperation, reference_to
-from activities.api.kinds import KORC_PROJECT, KORC_SERVICE, KORC_USER, SECRET
-from activities.api.removal import decide_removal
-from activities.keystone.adoption import KEYSTONE_ID
+from activities.api.children.model import Child
+from activities.api.children.removal import decide_removal
+from activities.api.kubernetes.kinds import KORC_PROJECT, KORC_SERVICE, KORC_USER, SECRET
+from activities.api.specs.keystoneproject import KeystoneProjectSpec
+from activities.api.specs.keystoneservice import AccountStatus
+from activities.api.steps.decision import Body, Decision, ObjectKey, Observed, WriteOperation, reference_to
+from activities.keystone.children.adoption import KEYSTONE_ID
 from activities.keystone.declared import PROJECTS, SERVICES
 from activities.keystone.logins.passwords import GENERATION, MAYBE_RECORDED
 from activities.kinds.keystoneproject import manifests as project_children
 from activities.kinds.keystoneproject.decide import decide
-from activities.kinds.keystoneproject.spec import KeystoneProjectSpec
 from activities.kinds.keystoneservice import delivery, manifests
 from activities.kinds.keystoneservice.account import decide_account
 from activities.kinds.keystoneservice.blocks import decide_catalog
-from activities.kinds.keystoneservice.spec import AccountStatus
 from tests.support.decisions.proofs import once_proved
 from tests.support.decisions.service_orders import DONE, NOTHING_SWEPT, Live, does
 from tests.support.registration import P, account, catalog

@@ -9,24 +9,24 @@ import pytest
 import yaml
 from pydantic import ValidationError
 
-from activities.api.child import Child
-from activities.api.controlplane import ControlPlane
-from activities.api.decision import Body, ObjectKey, Observed, WriteOperation
-from activities.api.kinds import SECRET
-from activities.api.rotation import Schedule
+from activities.api.children.model import Child
+from activities.api.kubernetes.kinds import SECRET
+from activities.api.orders.rotation import Schedule
+from activities.api.planes.controlplane import ControlPlane
+from activities.api.specs.keystoneapplicationcredential import KeystoneApplicationCredentialSpec
+from activities.api.specs.keystoneservice import Account, AccountStatus
+from activities.api.specs.keystoneuser import KeystoneUserSpec, KeystoneUserStatus
+from activities.api.steps.decision import Body, ObjectKey, Observed, WriteOperation
 from activities.delivery import backup
 from activities.keystone.logins import clouds, passwords
 from activities.keystone.logins.clouds import describe_unreachable_keystone
 from activities.keystone.logins.restriction import RestrictionImports
 from activities.kinds.keystoneapplicationcredential import decide as credential
-from activities.kinds.keystoneapplicationcredential.spec import KeystoneApplicationCredentialSpec
 from activities.kinds.keystoneroleassignment import manifests as assignment
 from activities.kinds.keystoneroleassignment.checks import check_role_and_group_allowed
 from activities.kinds.keystoneservice import password
-from activities.kinds.keystoneservice.spec import Account, AccountStatus
 from activities.kinds.keystoneuser import manifests as user
 from activities.kinds.keystoneuser.decide import UserOrder, decide
-from activities.kinds.keystoneuser.spec import KeystoneUserSpec, KeystoneUserStatus
 from tests.support import reference_orders as given
 from tests.support.decisions.service_orders import DONE, Live
 from tests.support.decisions.tenants import HOUR, MINIMAL, children, inputs, membership

@@ -5,7 +5,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from activities.api.kinds import EVENT, LEASE, POD, POD_CONTROLLERS
+from activities.api.kubernetes.kinds import EVENT, LEASE, POD, POD_CONTROLLERS
 from activities.clients.errors import ClusterError
 from activities.workloads.replacements import Progress
 from activities.workloads.steps import PodEvictor

@@ -6,8 +6,8 @@ from random import Random
 
 import pytest
 
-from activities.api.kinds import POD, POD_CONTROLLERS
-from activities.api.times import rfc3339
+from activities.api.kubernetes.kinds import POD, POD_CONTROLLERS
+from activities.api.text.times import rfc3339
 from activities.clients.kube.target import validated_object
 from activities.workloads import replacements
 from activities.workloads.consumers import EVICT, Owner, ReplacedSecret, _parse

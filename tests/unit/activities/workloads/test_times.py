@@ -5,8 +5,8 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from activities.api.conditions import false_condition_types
-from activities.api.times import rfc3339
+from activities.api.orders.conditions import false_condition_types
+from activities.api.text.times import rfc3339
 from activities.workloads import replacements
 from activities.workloads.replacements import Progress, track
 from tests.support.registry import REGISTRY

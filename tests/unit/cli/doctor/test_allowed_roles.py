@@ -4,7 +4,7 @@ import shlex
 
 import pytest
 
-from activities.api.controlplane import ControlPlane
+from activities.api.planes.controlplane import ControlPlane
 from worker.cli.doctor import assignments
 from worker.cli.doctor.check import CheckState
 from worker.cli.output.errors import CommandError

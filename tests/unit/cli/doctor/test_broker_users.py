@@ -10,10 +10,10 @@ import pytest
 from aiohttp import web
 from aiohttp.test_utils import TestServer as Server
 
-from activities.api.children import REVOKED, ChildManifests
-from activities.api.controlplane import ControlPlane
-from activities.api.kinds import BROKER_USER, BROKER_VHOST, RABBITMQ_CLUSTER, SECRET
-from activities.api.order import OrderRef
+from activities.api.children.manifests import REVOKED, ChildManifests
+from activities.api.kubernetes.kinds import BROKER_USER, BROKER_VHOST, RABBITMQ_CLUSTER, SECRET
+from activities.api.orders.identity import OrderRef
+from activities.api.planes.controlplane import ControlPlane
 from activities.clients.errors import ClusterError
 from activities.kinds.rabbitmqvhost.bus import MANAGEMENT_URL
 from activities.kinds.rabbitmqvhost.topology import STRAY, TAG, USER, Topology, marks

@@ -6,8 +6,8 @@ import pytest
 from aiohttp import web
 from aiohttp.test_utils import TestServer as Server
 
-from activities.api.controlplane import ControlPlane
-from activities.api.kinds import RABBITMQ_VHOST, SECRET
+from activities.api.kubernetes.kinds import RABBITMQ_VHOST, SECRET
+from activities.api.planes.controlplane import ControlPlane
 from activities.kinds.rabbitmqvhost.bus import MANAGEMENT_URL
 from worker.cli.cluster.orders import order_of
 from worker.cli.doctor import brokers

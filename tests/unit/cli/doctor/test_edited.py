@@ -1,7 +1,7 @@
 """The doctor finds from the children what an edited order on a target cluster no longer shows."""
 
-from activities.api.kinds import KORC_SERVICE
-from activities.api.naming import ownership_labels
+from activities.api.children.naming import ownership_labels
+from activities.api.kubernetes.kinds import KORC_SERVICE
 from tests.support.registry import REGISTRY
 from tests.support.stories.entries import Entries
 from tests.support.stories.known import in_memory

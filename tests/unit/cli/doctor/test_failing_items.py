@@ -6,7 +6,7 @@ from types import SimpleNamespace
 import pytest
 from temporalio.service import RPCError, RPCStatusCode
 
-from activities.api.kinds import CONTROL_PLANE
+from activities.api.kubernetes.kinds import CONTROL_PLANE
 from activities.clients.errors import ClusterError
 from tests.support.registry import REGISTRY
 from tests.support.stories.tenants import story_test

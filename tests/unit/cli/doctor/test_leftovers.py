@@ -1,8 +1,8 @@
 """The doctor's finding for an order that is gone and has left its children behind."""
 
-from activities.api.kinds import LEASE, SECRET
-from activities.api.naming import ownership_labels
-from activities.api.order import OrderRef
+from activities.api.children.naming import ownership_labels
+from activities.api.kubernetes.kinds import LEASE, SECRET
+from activities.api.orders.identity import OrderRef
 from activities.kinds.keystoneservice.manifests import labels, prefix
 from tests.support.registry import REGISTRY
 from tests.support.stories.tenants import story_test

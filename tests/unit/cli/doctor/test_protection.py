@@ -5,7 +5,7 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from activities.api.requests import DELETION_PROTECTION
+from activities.api.orders.requests import DELETION_PROTECTION
 from activities.clients.errors import ClusterError
 from deploy.local.parts.crds import load
 from tests import ROOT

@@ -2,7 +2,7 @@
 
 import pytest
 
-from activities.api.controlplane import ControlPlane, parse_plane
+from activities.api.planes.controlplane import ControlPlane, parse_plane
 from tests.support.stories.known import in_memory
 from tests.support.stories.projects import Projects
 from worker.cli.doctor import assignments

@@ -6,7 +6,7 @@ from unittest import mock
 
 import pytest
 
-from activities.api.kinds import LEASE
+from activities.api.kubernetes.kinds import LEASE
 from tests.support.stories.databases import Databases
 from tests.support.stories.known import in_memory
 from worker.cli.cluster import reads

@@ -8,7 +8,7 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from activities.api.times import rfc3339
+from activities.api.text.times import rfc3339
 from activities.clients.errors import ClusterError
 from tests.support.command_line import given_options
 from tests.support.registry import REGISTRY

@@ -5,8 +5,8 @@ from datetime import UTC, datetime, timedelta
 import pytest
 from rich.console import Console
 
-from activities.api import kinds
-from activities.api.controlplane import ControlPlane
+from activities.api.kubernetes import kinds
+from activities.api.planes.controlplane import ControlPlane
 from worker.cli.cluster.orders import order_of
 from worker.cli.doctor import orders, systems
 from worker.cli.doctor.check import Diagnosis

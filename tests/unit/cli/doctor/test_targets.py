@@ -4,7 +4,7 @@ import base64
 
 import pytest
 
-from activities.api.kinds import KEYSTONE_PROJECT
+from activities.api.kubernetes.kinds import KEYSTONE_PROJECT
 from activities.clients.errors import ClusterError
 from activities.clients.kube import clusters as registrations
 from tests.support.fakes.apiserver import FakeApiServer

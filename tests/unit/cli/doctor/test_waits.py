@@ -4,8 +4,8 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from activities.api.replies import Rotated
-from activities.api.requests import ROTATE
+from activities.api.orders.requests import ROTATE
+from activities.api.temporal.replies import Rotated
 from tests.support.registry import REGISTRY
 from worker.cli.act.rotate import RotationResult, exit_code
 from worker.cli.cluster.orders import Order, missed_turn, order_of

@@ -6,7 +6,7 @@ import pytest
 import yaml
 from click.testing import CliRunner
 
-from activities.api.requests import DELETION_PROTECTION
+from activities.api.orders.requests import DELETION_PROTECTION
 from deploy.local.demo.placement import NEW_SERVICE
 from deploy.local.parts.crds import load
 from tests import ROOT

@@ -12,9 +12,9 @@ import requests.certs
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 
-from activities.api.controlplane import parse_plane_without_entries
-from activities.api.decision import parse_child
-from activities.api.kinds import KORC_SERVICE
+from activities.api.kubernetes.kinds import KORC_SERVICE
+from activities.api.planes.controlplane import parse_plane_without_entries
+from activities.api.steps.decision import parse_child
 from deploy.local.authority import LOCAL_NAMES, authority, issue
 from tests.support.command_line import closed_port
 from worker.cli.keystone.ca_bundle import check, is_public, read_needed_certificates, read_whole_bundle

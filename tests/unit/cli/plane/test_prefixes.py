@@ -8,7 +8,7 @@ from unittest.mock import AsyncMock
 import pytest
 from click.testing import CliRunner
 
-from activities.api.kinds import CONTROL_PLANE, LEASE, NAMESPACE, SECRET
+from activities.api.kubernetes.kinds import CONTROL_PLANE, LEASE, NAMESPACE, SECRET
 from activities.clients.kube.clusters import REGISTRATION_LABEL, Clusters
 from tests.support.fakes.apiserver import FakeApiServer
 from worker.cli.__main__ import main

@@ -8,8 +8,8 @@ import pytest
 import yaml
 from click.testing import CliRunner
 
-from activities.api.kinds import CONTROL_PLANE
-from activities.api.naming import keystone_name_key
+from activities.api.children.naming import keystone_name_key
+from activities.api.kubernetes.kinds import CONTROL_PLANE
 from tests.support.fakes.apiserver import FakeApiServer
 from worker.cli.__main__ import main
 from worker.cli.cluster import kubeconfig

@@ -10,15 +10,15 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 from click.testing import CliRunner
 
-from activities.api.children import ChildManifests, default_ownership_marks
-from activities.api.controlplane import ControlPlane
-from activities.api.decision import parse_child
-from activities.api.kinds import CONTROL_PLANE, KORC_PROJECT, KORC_SERVICE, LEASE, NAMESPACE
-from activities.api.lockout import Lockout
-from activities.api.order import OrderRef
-from activities.api.plane_spec import Quotas
+from activities.api.children.manifests import ChildManifests, default_ownership_marks
+from activities.api.kubernetes.kinds import CONTROL_PLANE, KORC_PROJECT, KORC_SERVICE, LEASE, NAMESPACE
+from activities.api.orders.identity import OrderRef
+from activities.api.planes.controlplane import ControlPlane
+from activities.api.planes.plane_spec import Quotas
+from activities.api.revoke.request import RevokeRequest
+from activities.api.steps.decision import parse_child
 from activities.clients.errors import ClusterError
-from activities.keystone.catalog import CatalogManifests
+from activities.keystone.catalog.services import CatalogManifests
 from activities.kinds.keystonecatalogentry import decide
 from activities.kinds.keystoneproject import manifests
 from deploy.local.parts.crds import load
@@ -591,8 +591,8 @@ async def test_lowering_a_quota_names_the_existing_project_that_keeps_its_limit(
 
 async def test_assigning_a_revoked_namespace_says_that_it_is_still_revoked(site):
     now = datetime.now(UTC)
-    lockout = Lockout(plane_namespace="cloud", cluster="", namespace="other", since=now, requested=now)
-    await site.api.create(LEASE, lockout.lease())
+    revoke_request = RevokeRequest(plane_namespace="cloud", cluster="", namespace="other", since=now, requested=now)
+    await site.api.create(LEASE, revoke_request.lease())
     assert "the access of other is still revoked" in (await site.run("assign", "other=member --any-role")).stderr
 
 

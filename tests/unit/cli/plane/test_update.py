@@ -11,8 +11,8 @@ import pytest
 import yaml
 from click.testing import CliRunner
 
-from activities.api import probed_login
-from activities.api.kinds import CONTROL_PLANE, LEASE, SECRET
+from activities.api.kubernetes.kinds import CONTROL_PLANE, LEASE, SECRET
+from activities.api.planes import probed_login
 from activities.clients.errors import ClusterError
 from deploy.local.authority import authority
 from tests.support.fakes.apiserver import FakeApiServer

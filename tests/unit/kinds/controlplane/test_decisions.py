@@ -3,10 +3,10 @@
 import json
 from dataclasses import replace
 
-from activities.api import probed_login
-from activities.api.child import Child
-from activities.api.controlplane import ACCEPT, ControlPlane
-from activities.api.decision import WriteOperation
+from activities.api.children.model import Child
+from activities.api.planes import probed_login
+from activities.api.planes.controlplane import ACCEPT, ControlPlane
+from activities.api.steps.decision import WriteOperation
 from activities.kinds.controlplane import decide, eligibility, logins, manifests, reasons
 from activities.kinds.controlplane.probe import AdminProbeInput, is_last_success_valid
 from tests.support.decisions.objects import (

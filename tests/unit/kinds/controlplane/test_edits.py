@@ -3,8 +3,8 @@
 import pytest
 import yaml
 
-from activities.api.controlplane import ACCEPT
-from activities.api.kinds import CONTROL_PLANE, KORC_DOMAIN, LEASE, SECRET
+from activities.api.kubernetes.kinds import CONTROL_PLANE, KORC_DOMAIN, LEASE, SECRET
+from activities.api.planes.controlplane import ACCEPT
 from tests.support.fakes.keystone import ADMIN_CREDENTIAL
 from tests.support.stories.planes import MOVED, NOWHERE, SECOND, URL, edit_test
 from tests.support.stories.story import ready

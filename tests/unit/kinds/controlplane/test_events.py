@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from activities.api.kinds import (
+from activities.api.kubernetes.kinds import (
     CONTROL_PLANE,
     KEYSTONE_PROJECT,
     KEYSTONE_ROLE_ASSIGNMENT,
@@ -13,7 +13,7 @@ from activities.api.kinds import (
     KORC_PROJECT,
     MARIADB_DATABASE,
 )
-from activities.api.openbao import MISSING_STORES
+from activities.api.planes.openbao import MISSING_STORES
 from tests.support.registry import with_planes
 from tests.support.watcher.handlers import House
 from tests.support.watcher.objects import (

@@ -7,9 +7,9 @@ from unittest.mock import AsyncMock, Mock, patch
 
 import pytest
 
-from activities.api.controlplane import ControlPlane
-from activities.api.kinds import CLUSTER_SECRET_STORE, CONTROL_PLANE, KORC_ROLE, SECRET_STORE
-from activities.api.openbao import TENANT_STORE
+from activities.api.kubernetes.kinds import CLUSTER_SECRET_STORE, CONTROL_PLANE, KORC_ROLE, SECRET_STORE
+from activities.api.planes.controlplane import ControlPlane
+from activities.api.planes.openbao import TENANT_STORE
 from activities.kinds.controlplane.eligibility import REFERENCE_FINALIZER
 from activities.kinds.registry import served_kinds
 from tests.support.fakes.keystone import ADMIN_CREDENTIAL
@@ -18,7 +18,7 @@ from tests.support.watcher.handlers import DELETING, House
 from tests.support.watcher.objects import plane
 from watcher.engine import Engine
 from watcher.events.handler import EventHandler
-from watcher.events.mapping import sources_of
+from watcher.events.sources import sources_of
 from worker.cli.doctor import planes, stores
 from worker.runtime.installation import Installation
 

@@ -2,8 +2,8 @@
 
 import asyncio
 
-from activities.api.kinds import SECRET_STORE, SERVICE_ACCOUNT
-from activities.api.openbao import MISSING_STORES
+from activities.api.kubernetes.kinds import SECRET_STORE, SERVICE_ACCOUNT
+from activities.api.planes.openbao import MISSING_STORES
 from activities.clients.errors import ClusterError
 from tests.support.stories.planes import plane_test
 from tests.support.world import run

@@ -3,7 +3,7 @@
 import pytest
 from pydantic import ValidationError
 
-from activities.api.controlplane import PAUSED, ControlPlane, parse_plane_for_namespace
+from activities.api.planes.controlplane import PAUSED, ControlPlane, parse_plane_for_namespace
 
 UPSTREAM = {
     "apiVersion": "c5c3.io/v1alpha1",

@@ -2,8 +2,8 @@
 
 import pytest
 
-from activities.api.controlplane import ControlPlane, parse_plane_for_namespace
-from activities.api.order import OrderRef
+from activities.api.orders.identity import OrderRef
+from activities.api.planes.controlplane import ControlPlane, parse_plane_for_namespace
 from activities.keystone.projects import assign_command
 
 ENTRIES = [

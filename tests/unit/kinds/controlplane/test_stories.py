@@ -5,9 +5,9 @@ from datetime import UTC, datetime
 import pytest
 import yaml
 
-from activities.api.kinds import CONTROL_PLANE, KORC_DOMAIN, KORC_ROLE, LEASE, SECRET, SECRET_STORE
-from activities.api.naming import REFERENCE_LEASE
-from activities.api.payloads import LifecycleState
+from activities.api.children.naming import REFERENCE_LEASE
+from activities.api.kubernetes.kinds import CONTROL_PLANE, KORC_DOMAIN, KORC_ROLE, LEASE, SECRET, SECRET_STORE
+from activities.api.steps.payloads import LifecycleState
 from tests.support.fakes.keystone import ADMIN_CREDENTIAL, ADMIN_PASSWORD
 from tests.support.stories.planes import URL, plane_test
 from tests.support.stories.story import ready

@@ -2,8 +2,8 @@
 
 import pytest
 
+from activities.api.specs.credentialrotation import CredentialRotationSpec, CredentialRotationStatus
 from activities.kinds.credentialrotation.decide import RotationTarget, decide, false_verdict
-from activities.kinds.credentialrotation.spec import CredentialRotationSpec, CredentialRotationStatus
 
 TARGETS = {
     "missing": RotationTarget(title="It", current="", is_working=False, missing_verdict=false_verdict("Missing", "")),

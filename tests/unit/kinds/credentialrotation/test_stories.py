@@ -6,8 +6,7 @@ from unittest import mock
 import pytest
 from temporalio.exceptions import ApplicationError
 
-from activities.api.controlplane import PAUSED
-from activities.api.kinds import (
+from activities.api.kubernetes.kinds import (
     CONTROL_PLANE,
     CREDENTIAL_ROTATION,
     EVENT,
@@ -15,8 +14,9 @@ from activities.api.kinds import (
     KORC_USER,
     SECRET,
 )
-from activities.api.order import OrderRef
-from activities.api.payloads import LifecycleState
+from activities.api.orders.identity import OrderRef
+from activities.api.planes.controlplane import PAUSED
+from activities.api.steps.payloads import LifecycleState
 from activities.clients.errors import ClusterError
 from tests.support.runner import Runner
 from tests.support.stories.known import in_memory

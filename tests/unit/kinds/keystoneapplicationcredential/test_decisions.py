@@ -7,16 +7,17 @@ from typing import Any
 
 import pytest
 
-from activities.api.child import Child
-from activities.api.children import REVOKED, Phase, revoke_all_generations
-from activities.api.decision import Body, Decision, WriteOperation, fingerprint
-from activities.api.kinds import KORC_APPLICATION_CREDENTIAL, KORC_PROJECT, KORC_ROLE, KORC_SERVICE, SECRET
-from activities.api.rotation import CredentialStatus, Schedule
-from activities.api.verdict import not_ready
+from activities.api.children.manifests import REVOKED, revoke_all_generations
+from activities.api.children.model import Child
+from activities.api.children.state import Phase
+from activities.api.kubernetes.kinds import KORC_APPLICATION_CREDENTIAL, KORC_PROJECT, KORC_ROLE, KORC_SERVICE, SECRET
+from activities.api.orders.rotation import CredentialStatus, Schedule
+from activities.api.orders.verdict import not_ready
+from activities.api.specs.keystoneservice import AccountStatus
+from activities.api.steps.decision import Body, Decision, WriteOperation, fingerprint
 from activities.delivery.overlap import RESTORED
-from activities.keystone import findings
-from activities.keystone.logins import login as rejected_password
-from activities.keystone.logins import restriction_imports
+from activities.keystone.deletion.revocation import REVOKES
+from activities.keystone.logins import rejected_passwords, restriction_imports
 from activities.keystone.logins.credentials import decide_credentials, decide_retirement, decide_revocations
 from activities.keystone.logins.generations import (
     LEFTOVERS,
@@ -30,11 +31,10 @@ from activities.keystone.logins.generations import (
 from activities.keystone.logins.login import Login, PasswordState, decide_login, is_outdated, withdraw_user_password
 from activities.keystone.logins.restriction import ORDER_GENERATION, Restriction, RestrictionImports
 from activities.keystone.logins.restriction_imports import was_restriction_pruned
-from activities.keystone.revocation import REVOKES
+from activities.keystone.lookups import findings
 from activities.kinds.keystoneapplicationcredential import decide as order_kind
 from activities.kinds.keystoneapplicationcredential.decide import REPORTING
 from activities.kinds.keystoneservice import password
-from activities.kinds.keystoneservice.spec import AccountStatus
 from tests.support.decisions.accounts import ACCOUNT, USER
 from tests.support.decisions.objects import (
     CHILDREN,
@@ -331,11 +331,11 @@ def test_withdrawn_login_is_outdated_only_if_the_admin_cannot_delete_a_credentia
     denied = reporting(deleting(as_admin), retrying("but got 403"))
     assert is_outdated(LOGIN, seen(WITHDRAWN, denied))
     assert not is_outdated(LOGIN, seen(WITHDRAWN, ONE))
-    assert not is_outdated(LOGIN, seen(annotated(WITHDRAWN, {rejected_password.REFUSED: LOGIN.digest("x")}), denied))
+    assert not is_outdated(LOGIN, seen(annotated(WITHDRAWN, {rejected_passwords.REFUSED: LOGIN.digest("x")}), denied))
 
 
 def test_rejected_password_is_offered_again_only_once_user_and_project_are_known_to_be_enabled() -> None:
-    rejected = annotated(WITHDRAWN, {rejected_password.REFUSED: LOGIN.digest("x"), rejected_password.CAUSE: "user"})
+    rejected = annotated(WITHDRAWN, {rejected_passwords.REFUSED: LOGIN.digest("x"), rejected_passwords.CAUSE: "user"})
     user, project = created(decide_login(LOGIN, seen(rejected)))
     assert writes(decide_login(LOGIN, seen(rejected, user, project))) == [(WriteOperation.PATCH, "mint-cloud")]
     for probes in ((user,), (project,), (reporting(user, ()), project)):

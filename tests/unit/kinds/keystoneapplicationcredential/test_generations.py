@@ -6,7 +6,7 @@ from datetime import timedelta
 
 import pytest
 
-from activities.api.decision import Observed
+from activities.api.steps.decision import Observed
 from activities.keystone.logins.restriction import RestrictionImports
 from tests.support.decisions.generations import Story
 from tests.support.decisions.tenants import HOUR

@@ -2,10 +2,10 @@
 
 import pytest
 
-from activities.api.decision import parse_child
-from activities.api.kinds import KORC_APPLICATION_CREDENTIAL, KORC_ROLE, KORC_SERVICE
-from activities.api.order import OrderRef
-from activities.keystone.catalog import other_services
+from activities.api.kubernetes.kinds import KORC_APPLICATION_CREDENTIAL, KORC_ROLE, KORC_SERVICE
+from activities.api.orders.identity import OrderRef
+from activities.api.steps.decision import parse_child
+from activities.keystone.catalog.services import other_services
 from tests.support.fakes.keystone import SOMEBODY
 from tests.support.stories.story import RESTORES, ready
 from tests.support.stories.tenants import reported, story_test

@@ -5,8 +5,8 @@ import copy
 import pytest
 from temporalio.exceptions import ApplicationError
 
-from activities.api.kinds import KEYSTONE_SERVICE, KORC_ENDPOINT, KORC_REGION, KORC_SERVICE
-from activities.engine.projection import DecisionWriter
+from activities.api.kubernetes.kinds import KEYSTONE_SERVICE, KORC_ENDPOINT, KORC_REGION, KORC_SERVICE
+from activities.engine.decision_writer import DecisionWriter
 from tests.support import clock
 from tests.support.fakes.keystone import REGION, SOMEBODY
 from tests.support.fakes.rules import V3

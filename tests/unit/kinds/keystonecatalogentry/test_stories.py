@@ -2,8 +2,8 @@
 
 import pytest
 
-from activities.api.kinds import KORC_ENDPOINT, KORC_SERVICE
-from activities.api.order import OrderRef
+from activities.api.kubernetes.kinds import KORC_ENDPOINT, KORC_SERVICE
+from activities.api.orders.identity import OrderRef
 from tests.support.registry import REGISTRY
 from tests.support.runner import Runner
 from tests.support.stories.entries import Entries, endpoints

@@ -2,7 +2,7 @@
 
 import pytest
 
-from activities.api.plane_spec import NamespaceAssignment
+from activities.api.planes.plane_spec import NamespaceAssignment
 from activities.keystone.projects import quotas_of_project
 
 ENTRY = {

@@ -7,15 +7,15 @@ from typing import Any
 
 import pytest
 
-from activities.api.child import Child
-from activities.api.decision import Decision, ObjectKey, Observed, WriteOperation, reference_to
-from activities.api.kinds import KORC_PROJECT, LEASE
-from activities.api.removal import RemovalDecision, decide_removal
+from activities.api.children.model import Child
+from activities.api.children.removal import RemovalDecision, decide_removal
+from activities.api.kubernetes.kinds import KORC_PROJECT, LEASE
+from activities.api.specs.keystoneproject import KeystoneProjectSpec
+from activities.api.steps.decision import Decision, ObjectKey, Observed, WriteOperation, reference_to
 from activities.keystone.declared import PROJECTS
 from activities.keystone.korc import UNLATCHED_AT
 from activities.kinds.keystoneproject import manifests
 from activities.kinds.keystoneproject.decide import decide
-from activities.kinds.keystoneproject.spec import KeystoneProjectSpec
 from tests.support.decisions.proofs import once_proved
 from tests.support.things import (
     ABSENT,

@@ -4,7 +4,7 @@ import copy
 
 import pytest
 
-from activities.api.kinds import KORC_PROJECT, NAMESPACE
+from activities.api.kubernetes.kinds import KORC_PROJECT, NAMESPACE
 from tests.support.stories.known import in_memory
 from tests.support.stories.story import ready
 from tests.support.stories.tenants import Tenants, reported

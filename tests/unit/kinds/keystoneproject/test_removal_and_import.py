@@ -4,16 +4,16 @@ from typing import Any
 
 import pytest
 
-from activities.api.child import Child
-from activities.api.controlplane import ControlPlane
-from activities.api.decision import Body, Decision, WriteOperation
-from activities.api.kinds import KORC_PROJECT, KORC_USER
+from activities.api.children.model import Child
+from activities.api.kubernetes.kinds import KORC_PROJECT, KORC_USER
+from activities.api.planes.controlplane import ControlPlane
+from activities.api.specs.keystoneproject import KeystoneProjectSpec
+from activities.api.steps.decision import Body, Decision, WriteOperation
 from activities.keystone import projects
-from activities.keystone.adoption import KEYSTONE_ID
-from activities.keystone.child import set_deletion_policy
+from activities.keystone.children.adoption import KEYSTONE_ID
+from activities.keystone.children.lifecycle import set_deletion_policy
 from activities.kinds.keystoneproject import decide, manifests
 from activities.kinds.keystoneproject.removal import decide_deletion
-from activities.kinds.keystoneproject.spec import KeystoneProjectSpec
 from activities.kinds.keystoneroleassignment.checks import check_project_allowed
 from tests.support.decisions.objects import (
     CHILDREN,

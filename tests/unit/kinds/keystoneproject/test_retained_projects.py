@@ -2,7 +2,7 @@
 
 import pytest
 
-from activities.api.kinds import EVENT, KEYSTONE_PROJECT, KORC_PROJECT, LEASE
+from activities.api.kubernetes.kinds import EVENT, KEYSTONE_PROJECT, KORC_PROJECT, LEASE
 from activities.clients.errors import ClusterError
 from tests.support.stories.known import in_memory
 from tests.support.stories.projects import Projects

@@ -4,8 +4,8 @@ from unittest import mock
 
 import pytest
 
-from activities.api.kinds import KORC_PROJECT, KORC_ROLE_ASSIGNMENT, LEASE
-from activities.api.naming import CLAIMS, GRANT
+from activities.api.children.naming import CLAIMS, GRANT
+from activities.api.kubernetes.kinds import KORC_PROJECT, KORC_ROLE_ASSIGNMENT, LEASE
 from activities.kinds.keystoneroleassignment import claim
 from tests.support.fakes.keystone import SOMEBODY
 from tests.support.registry import REGISTRY

@@ -4,22 +4,23 @@ import json
 from dataclasses import replace
 from typing import Any
 
-from activities.api.child import Child
-from activities.api.decision import Body, WriteOperation
-from activities.api.kinds import KORC_KEYSTONE_GROUP, KORC_ROLE
-from activities.api.naming import ownership_labels
-from activities.api.removal import RemovalDecision
-from activities.api.verdict import not_ready
-from activities.keystone import findings, membership
-from activities.keystone.findings import request_inspection
-from activities.keystone.ids import Grant
-from activities.keystone.revocation import REVOKES
+from activities.api.children.model import Child
+from activities.api.children.naming import ownership_labels
+from activities.api.children.removal import RemovalDecision
+from activities.api.kubernetes.kinds import KORC_KEYSTONE_GROUP, KORC_ROLE
+from activities.api.orders.verdict import not_ready
+from activities.api.specs.keystoneproject import KeystoneProjectStatus
+from activities.api.specs.keystoneuser import KeystoneUserStatus
+from activities.api.steps.decision import Body, WriteOperation
+from activities.keystone import membership
+from activities.keystone.children.ids import Grant
+from activities.keystone.deletion.revocation import REVOKES
+from activities.keystone.lookups import findings
+from activities.keystone.lookups.findings import request_inspection
 from activities.kinds.keystoneproject.manifests import imported_project
-from activities.kinds.keystoneproject.spec import KeystoneProjectStatus
 from activities.kinds.keystoneroleassignment import checks, claim, group, manifests
 from activities.kinds.keystoneroleassignment.decide import RoleRequest, decide
 from activities.kinds.keystoneuser.decide import ProjectScope, project_scope
-from activities.kinds.keystoneuser.spec import KeystoneUserStatus
 from tests.support.decisions.objects import (
     CHILDREN,
     ID,

@@ -2,12 +2,12 @@
 
 import pytest
 
-from activities.api.kinds import KORC_ROLE_ASSIGNMENT
-from activities.api.order import OrderRef
+from activities.api.kubernetes.kinds import KORC_ROLE_ASSIGNMENT
+from activities.api.orders.identity import OrderRef
 from tests.support.fakes.keystone import SOMEBODY
 from tests.support.stories.groups import GROUP, Groups
 from tests.support.stories.known import in_memory
-from tests.support.stories.lockouts import LockedOut
+from tests.support.stories.revoke_requests import Revoked
 from tests.support.stories.story import ready
 from tests.support.stories.tenants import reported
 from tests.support.tenants import PROJECT, prefix
@@ -67,11 +67,11 @@ async def test_grant_by_hand_is_refused_and_never_touched_whenever_keystone_fail
 
 
 @story_test
-async def test_lockout_leaves_a_grant_by_hand(story):
+async def test_revoke_leaves_a_grant_by_hand(story):
     by_hand = story.grant_by_hand()
     await story.place("one")
     await story.turns(8, 1)
-    assert not any(access.pending for access in await LockedOut(story).take())
+    assert not any(access.pending for access in await Revoked(story).take())
     assert by_hand in story.keystone.rows
 
 

@@ -4,15 +4,15 @@ from unittest import mock
 
 import pytest
 
-from activities.api.kinds import KORC_PROJECT, KORC_ROLE_ASSIGNMENT, LEASE
-from activities.api.naming import CLAIMS, GRANT
+from activities.api.children.naming import CLAIMS, GRANT
+from activities.api.kubernetes.kinds import KORC_PROJECT, KORC_ROLE_ASSIGNMENT, LEASE
 from activities.kinds.keystoneroleassignment import checks as duplicates
 from activities.kinds.keystoneroleassignment import claim
 from tests.support import clock
 from tests.support.fakes.rules import V2_6
 from tests.support.stories.groups import RENAMED, Groups
 from tests.support.stories.known import in_memory
-from tests.support.stories.lockouts import LockedOut
+from tests.support.stories.revoke_requests import Revoked
 from tests.support.stories.story import ready
 from tests.support.stories.tenants import reported
 from tests.support.tenants import prefix
@@ -136,16 +136,16 @@ async def test_two_stored_orders_that_are_deleted_together_revoke_the_role(story
 
 
 @story_test
-async def test_lockout_releases_the_lease_only_once_the_role_is_proved_gone(story):
+async def test_revoke_releases_the_lease_only_once_the_role_is_proved_gone(story):
     await story.leases_are_missing()
-    lockout = LockedOut(story)
+    revoke_request = Revoked(story)
     await story.gateway_answers("404")
-    assert any(access.pending for access in await lockout.take(turns=4))
+    assert any(access.pending for access in await revoke_request.take(turns=4))
     assert await holders(story) == ["one"]
     await story.keystone_answers()
-    assert not any(access.pending for access in await lockout.passes())
+    assert not any(access.pending for access in await revoke_request.passes())
     assert (story.granted(), await holders(story)) == ([], [])
-    await lockout.undo()
+    await revoke_request.undo()
     assert (story.granted(), await holders(story)) == ([crew(story)], ["one"])
 
 

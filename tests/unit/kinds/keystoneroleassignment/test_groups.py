@@ -2,8 +2,8 @@
 
 import pytest
 
-from activities.api.kinds import KORC_KEYSTONE_GROUP
-from activities.api.order import OrderRef
+from activities.api.kubernetes.kinds import KORC_KEYSTONE_GROUP
+from activities.api.orders.identity import OrderRef
 from tests.support.fakes.keystone import SOMEBODY
 from tests.support.stories.groups import GROUP, SPELLINGS, Groups
 from tests.support.stories.known import in_memory

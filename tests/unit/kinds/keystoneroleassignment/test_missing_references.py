@@ -2,8 +2,7 @@
 
 import pytest
 
-from activities.api.controlplane import PAUSED
-from activities.api.kinds import (
+from activities.api.kubernetes.kinds import (
     KORC_APPLICATION_CREDENTIAL,
     KORC_KEYSTONE_GROUP,
     KORC_PROJECT,
@@ -11,10 +10,11 @@ from activities.api.kinds import (
     KORC_ROLE_ASSIGNMENT,
     KORC_USER,
 )
+from activities.api.planes.controlplane import PAUSED
 from tests.support.registry import REGISTRY
 from tests.support.stories.groups import Groups
 from tests.support.stories.known import in_memory
-from tests.support.stories.lockouts import LockedOut
+from tests.support.stories.revoke_requests import Revoked
 from tests.support.stories.story import ready
 from tests.support.stories.tenants import Tenants
 from tests.support.tenants import prefix
@@ -122,20 +122,20 @@ async def test_deletion_ends_if_keystone_has_lost_the_resource_of_the_missing_im
 
 @pytest.mark.parametrize("missing", ["role", "group"])
 @in_memory(Groups)
-async def test_lockout_revokes_the_role_although_an_import_is_deleted_and_a_gateway_answers_404(story, missing):
-    ref, lockout = story.ref("one"), LockedOut(story)
+async def test_revoke_revokes_the_role_although_an_import_is_deleted_and_a_gateway_answers_404(story, missing):
+    ref, revoke_request = story.ref("one"), Revoked(story)
     before = sorted(children(story, ref))
     story.korc.stalled.add("RoleAssignment")
-    await lockout.take(turns=1)
-    await release_without_revoking(story, ref, lambda: lockout.passes(turns=1))
+    await revoke_request.take(turns=1)
+    await release_without_revoking(story, ref, lambda: revoke_request.passes(turns=1))
     await delete_child(story, ref, missing)
     story.korc.stalled.clear()
     await story.gateway_answers("404")
-    assert any(access.pending for access in await lockout.passes(turns=8))
+    assert any(access.pending for access in await revoke_request.passes(turns=8))
     await story.keystone_answers()
-    assert not any(access.pending for access in await lockout.passes())
+    assert not any(access.pending for access in await revoke_request.passes())
     assert story.granted() == []
-    await lockout.undo()
+    await revoke_request.undo()
     await story.turns(4)
     assert (ready(await story.find("one")), len(story.granted()), sorted(children(story, ref))) == (True, 1, before)
 

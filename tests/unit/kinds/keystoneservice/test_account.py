@@ -6,16 +6,16 @@ from typing import Any
 
 import pytest
 
-from activities.api.child import Child
-from activities.api.decision import Decision, ObjectKey, WriteOperation
-from activities.api.kinds import KORC_DOMAIN, KORC_PROJECT, KORC_ROLE_ASSIGNMENT, KORC_USER, SECRET
-from activities.api.removal import RemovalDecision
+from activities.api.children.model import Child
+from activities.api.children.removal import RemovalDecision
+from activities.api.kubernetes.kinds import KORC_DOMAIN, KORC_PROJECT, KORC_ROLE_ASSIGNMENT, KORC_USER, SECRET
+from activities.api.specs.keystoneservice import Account, AccountStatus
+from activities.api.steps.decision import Decision, ObjectKey, WriteOperation
 from activities.keystone.korc import UNLATCHED_AT, was_just_fetched
 from activities.keystone.logins.passwords import GENERATION, MAYBE_RECORDED, generation_of
 from activities.kinds.keystoneservice import delivery, manifests
 from activities.kinds.keystoneservice.account import decide_account
 from activities.kinds.keystoneservice.gates import names_admin, reject_admin_account
-from activities.kinds.keystoneservice.spec import Account, AccountStatus
 from tests.support.decisions.service_orders import DONE, NOTHING_SWEPT, SWEEPING, Live, does
 from tests.support.registration import P, account, eight_hex
 from tests.support.things import ABSENT, AMBIGUOUS, AVAILABLE, NOW, REFUSED, condition, conflict, plane, stopped

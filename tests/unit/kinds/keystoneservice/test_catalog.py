@@ -5,11 +5,11 @@ from typing import Any
 
 import pytest
 
-from activities.api.decision import Decision, WriteOperation
-from activities.api.removal import RemovalDecision
+from activities.api.children.removal import RemovalDecision
+from activities.api.specs.keystoneservice import Catalog
+from activities.api.steps.decision import Decision, WriteOperation
 from activities.kinds.keystoneservice import manifests
 from activities.kinds.keystoneservice.blocks import decide_catalog
-from activities.kinds.keystoneservice.spec import Catalog
 from tests.support.decisions.service_orders import DONE, NOTHING_SWEPT, SWEEPING, Live, does
 from tests.support.registration import P, catalog
 from tests.support.things import ABSENT, AMBIGUOUS, AVAILABLE, NOW, REFUSED, condition, conflict, plane, stopped

@@ -5,14 +5,14 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from activities.api.controlplane import PAUSED
-from activities.api.kinds import KEYSTONE_SERVICE, KORC_APPLICATION_CREDENTIAL, SECRET
+from activities.api.kubernetes.kinds import KEYSTONE_SERVICE, KORC_APPLICATION_CREDENTIAL, SECRET
+from activities.api.planes.controlplane import PAUSED
 from activities.keystone.logins.condition import leftovers_remark_in
 from activities.keystone.logins.passwords import HIDDEN
 from activities.kinds.keystoneservice.kind import KIND
 from tests.support.stories.first_order import lose
 from tests.support.stories.leaks import live, rotate_now
-from tests.support.stories.lockouts import LockedOut
+from tests.support.stories.revoke_requests import Revoked
 from tests.support.stories.rotation import account, rotate
 from tests.support.stories.story import ready
 from tests.support.stories.tenants import reported, story_test
@@ -280,9 +280,9 @@ async def test_password_that_was_never_delivered_survives_edits_and_rotations(st
 async def test_undo_of_a_revocation_leaves_no_previous_password(story):
     password = await placed(story, PASSWORD)
     await switched(story, CREDENTIAL)
-    lockout = LockedOut(story)
-    await lockout.take()
-    await lockout.undo()
+    revoke_request = Revoked(story)
+    await revoke_request.take()
+    await revoke_request.undo()
     await after(story, 20)
     await working(story)
     assert not story._token(password)
@@ -293,9 +293,9 @@ async def test_undo_of_a_revocation_leaves_no_previous_password(story):
 @story_test
 async def test_password_of_an_undo_ends_too_once_it_was_delivered(story, is_reported):
     await placed(story, PASSWORD)
-    lockout = LockedOut(story)
-    await lockout.take()
-    await lockout.undo()
+    revoke_request = Revoked(story)
+    await revoke_request.take()
+    await revoke_request.undo()
     password = await working(story)
     await story.edit(story.service, account={"credentialType": CREDENTIAL})
     if not is_reported:

@@ -5,9 +5,9 @@ import hashlib
 import pytest
 import yaml
 
-from activities.api.child import Child
-from activities.api.controlplane import ControlPlane
-from activities.api.kinds import KORC_USER, SECRET
+from activities.api.children.model import Child
+from activities.api.kubernetes.kinds import KORC_USER, SECRET
+from activities.api.planes.controlplane import ControlPlane
 from activities.keystone.logins.clouds import Cloud
 from activities.keystone.logins.passwords import generation_of
 from activities.kinds.keystoneservice import delivery

@@ -2,7 +2,7 @@
 
 import pytest
 
-from activities.api.kinds import (
+from activities.api.kubernetes.kinds import (
     CONTROL_PLANE,
     EXTERNAL_SECRET,
     KEYSTONE_PROJECT,
@@ -37,7 +37,7 @@ from tests.support.watcher.objects import (
     service,
     with_condition,
 )
-from watcher.events.mapping import sources_of
+from watcher.events.sources import sources_of
 
 KORC = (
     KORC_SERVICE, KORC_ENDPOINT, KORC_USER, KORC_DOMAIN, KORC_PROJECT, KORC_ROLE, KORC_ROLE_ASSIGNMENT,

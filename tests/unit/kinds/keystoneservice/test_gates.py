@@ -4,10 +4,10 @@ from typing import Any
 
 import pytest
 
-from activities.api import gates as shared
-from activities.api.conditions import compute_status_patch
-from activities.api.controlplane import ControlPlane
-from activities.api.verdict import Verdict
+from activities.api.orders import gates as shared
+from activities.api.orders.conditions import compute_status_patch
+from activities.api.orders.verdict import Verdict
+from activities.api.planes.controlplane import ControlPlane
 from activities.kinds.keystoneservice import gates
 from activities.kinds.keystoneservice.blocks import undeclared_block_verdict, was_block_cleaned_up
 from activities.kinds.keystoneservice.kind import KIND

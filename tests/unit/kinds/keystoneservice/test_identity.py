@@ -5,14 +5,14 @@ from typing import Any
 
 import pytest
 
-from activities.api.decision import Decision, WriteOperation
-from activities.api.meta import Model
-from activities.api.removal import decide_removal
+from activities.api.children.removal import decide_removal
+from activities.api.kubernetes.meta import Model
+from activities.api.specs.keystoneservice import Account, AccountStatus, Catalog, KeystoneServiceSpec
+from activities.api.steps.decision import Decision, WriteOperation
 from activities.kinds.keystoneservice import delivery, identity, manifests, sweep
 from activities.kinds.keystoneservice.account import decide_account
 from activities.kinds.keystoneservice.blocks import decide_catalog
 from activities.kinds.keystoneservice.identity import FormerIdentity
-from activities.kinds.keystoneservice.spec import Account, AccountStatus, Catalog, KeystoneServiceSpec
 from tests.support.decisions.proofs import once_proved
 from tests.support.decisions.service_orders import DONE, Live, does
 from tests.support.registration import P, account, catalog, eight_hex, registration

@@ -4,12 +4,12 @@ from typing import Any
 
 import pytest
 
-from activities.api.kinds import EXTERNAL_SECRET, KORC_ENDPOINT, KORC_SERVICE, KORC_USER, Kind
-from activities.api.meta import Meta
+from activities.api.kubernetes.kinds import EXTERNAL_SECRET, KORC_ENDPOINT, KORC_SERVICE, KORC_USER, Kind
+from activities.api.kubernetes.meta import Meta
+from activities.api.specs.keystoneservice import Endpoint
 from activities.kinds.keystoneproject import manifests as projects
 from activities.kinds.keystoneservice import delivery, manifests, sweep
 from activities.kinds.keystoneservice.kind import KIND
-from activities.kinds.keystoneservice.spec import Endpoint
 from tests.support.registration import (
     FULL,
     LABELS,

@@ -3,10 +3,10 @@
 from dataclasses import replace
 from typing import Any
 
-from activities.api.child import Child
-from activities.api.children import ChildState, Phase
-from activities.api.decision import WriteOperation
-from activities.api.kinds import (
+from activities.api.children.model import Child
+from activities.api.children.removal import RemovalDecision
+from activities.api.children.state import ChildState, Phase
+from activities.api.kubernetes.kinds import (
     KORC_ENDPOINT,
     KORC_PROJECT,
     KORC_ROLE,
@@ -15,16 +15,16 @@ from activities.api.kinds import (
     KORC_USER,
     SECRET,
 )
-from activities.api.removal import RemovalDecision
-from activities.keystone import catalog as endpoints
-from activities.keystone.catalog import decide_endpoints, kept_endpoints
+from activities.api.specs.keystoneservice import AccountStatus
+from activities.api.steps.decision import WriteOperation
+from activities.keystone.catalog import endpoints as keystone_endpoints
+from activities.keystone.catalog.services import decide_endpoints, kept_endpoints
+from activities.keystone.deletion.revocation import REVOKES
 from activities.keystone.logins import passwords
-from activities.keystone.revocation import REVOKES
 from activities.kinds.keystonecatalogentry import decide as catalog_entry
 from activities.kinds.keystoneservice import identity, manifests, sweep
 from activities.kinds.keystoneservice.account import decide_account
 from activities.kinds.keystoneservice.roles import decide_roles
-from activities.kinds.keystoneservice.spec import AccountStatus
 from tests.support.decisions.accounts import ACCOUNT, OWNER, USER
 from tests.support.decisions.objects import (
     CHILDREN,
@@ -89,10 +89,10 @@ def test_endpoint_is_probed_before_korc_could_adopt_it() -> None:
     assert endpoint_writes(probe_new_endpoints=True) == endpoint_writes(PLAIN) == probing
     assert endpoint_writes(PLAIN, adopt=True) == [(WriteOperation.CREATE, "endpoint-public-probe")]
     edited = declaring(PLAIN, url="https://old")
-    assert endpoints.could_adopt(PLAIN_BODY, seen(unreported(edited)))
-    assert not endpoints.could_adopt(PLAIN_BODY, seen(edited))
-    assert not endpoints.could_adopt(PLAIN_BODY, seen(deleting(unreported(edited))))
-    assert not endpoints.managed_endpoints(CHILDREN, seen(foreign(PLAIN), imported(KORC_ENDPOINT, "probe")))
+    assert keystone_endpoints.could_adopt(PLAIN_BODY, seen(unreported(edited)))
+    assert not keystone_endpoints.could_adopt(PLAIN_BODY, seen(edited))
+    assert not keystone_endpoints.could_adopt(PLAIN_BODY, seen(deleting(unreported(edited))))
+    assert not keystone_endpoints.managed_endpoints(CHILDREN, seen(foreign(PLAIN), imported(KORC_ENDPOINT, "probe")))
 
 
 def test_endpoint_is_read_from_keystone_before_korc_is_woken() -> None:
@@ -102,10 +102,10 @@ def test_endpoint_is_read_from_keystone_before_korc_is_woken() -> None:
         reporting(PLAIN, NOT_FOUND),
         reporting(PLAIN, retrying(since=ago(600))),
     ):
-        assert writes(endpoints.decide_endpoint(PLAIN_BODY, CHILDREN, seen(child), {})) == [
+        assert writes(keystone_endpoints.decide_endpoint(PLAIN_BODY, CHILDREN, seen(child), {})) == [
             (WriteOperation.CREATE, "endpoint-public-probe")
         ]
-        assert not endpoints.decide_endpoint(PLAIN_BODY, CHILDREN, seen(foreign(child)), {}).writes
+        assert not keystone_endpoints.decide_endpoint(PLAIN_BODY, CHILDREN, seen(foreign(child)), {}).writes
 
 
 def test_plain_endpoint_is_deleted_only_once_another_has_replaced_it() -> None:
@@ -252,7 +252,9 @@ def test_catalog_entry_claims_its_service_name() -> None:
 
 def test_unanswered_probe_is_not_taken_for_an_own_endpoint_without_an_id() -> None:
     def decide(*children: Child) -> ChildState:
-        return endpoints.check_no_foreign_endpoint([PLAIN_BODY], CHILDREN, seen(unreported(REGIONAL), *children))
+        return keystone_endpoints.check_no_foreign_endpoint(
+            [PLAIN_BODY], CHILDREN, seen(unreported(REGIONAL), *children)
+        )
 
     (probe,) = created(decide())
     (proof,) = created(decide(unreported(probe, ABSENT)))
@@ -262,7 +264,7 @@ def test_unanswered_probe_is_not_taken_for_an_own_endpoint_without_an_id() -> No
 
 def test_only_the_orders_own_probe_of_the_same_endpoint_shows_another_region() -> None:
     def check(*children: Child) -> ChildState:
-        return endpoints.check_endpoint_unchanged(PLAIN_BODY, PLAIN, CHILDREN, seen(PLAIN, *children))
+        return keystone_endpoints.check_endpoint_unchanged(PLAIN_BODY, PLAIN, CHILDREN, seen(PLAIN, *children))
 
     (probe,) = created(check())
     probe = aged(found(probe, region="Elsewhere"), 3600)

@@ -6,11 +6,11 @@ from typing import Any
 
 import pytest
 
-from activities.api.child import Child
-from activities.api.decision import Decision, ObjectKey, WriteOperation, fingerprint
-from activities.api.inherited import InheritedMetadata
-from activities.api.kinds import EXTERNAL_SECRET, SECRET
-from activities.api.secret import SecretMetadata
+from activities.api.children.model import Child
+from activities.api.kubernetes.kinds import EXTERNAL_SECRET, SECRET
+from activities.api.kubernetes.secret import SecretMetadata
+from activities.api.orders.inherited import InheritedMetadata
+from activities.api.steps.decision import Decision, ObjectKey, WriteOperation, fingerprint
 from activities.kinds.keystoneservice import delivery, manifests
 from activities.kinds.keystoneservice.legacy import DEFERRED
 from activities.kinds.keystoneservice.publish import LoginContent, decide_publish

@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from activities.api.decision import ObjectKey, Observed, WriteOperation
-from activities.api.kinds import (
+from activities.api.children.removal import RemovalDecision, decide_removal
+from activities.api.kubernetes.kinds import (
     KORC_APPLICATION_CREDENTIAL,
     KORC_ENDPOINT,
     KORC_GROUP,
@@ -15,11 +15,11 @@ from activities.api.kinds import (
     KORC_SERVICE,
     PUSH_SECRET,
 )
-from activities.api.removal import RemovalDecision, decide_removal
-from activities.delivery.removal import overdue_pushes
+from activities.api.specs.keystoneservice import Account, Catalog
+from activities.api.steps.decision import ObjectKey, Observed, WriteOperation
+from activities.delivery.external_secrets import overdue_pushes
 from activities.kinds.keystoneservice import delivery, manifests, sweep
 from activities.kinds.keystoneservice.kind import KIND
-from activities.kinds.keystoneservice.spec import Account, Catalog
 from tests.support.decisions.proofs import once_proved
 from tests.support.decisions.service_orders import DONE, Live, does
 from tests.support.registration import FULL, P, everything, spec

@@ -3,11 +3,12 @@
 from dataclasses import replace
 from typing import Any
 
-from activities.api.child import Child
-from activities.api.children import ChildState, Phase
-from activities.api.decision import Body, reference_to
-from activities.api.kinds import KORC_APPLICATION_CREDENTIAL, SECRET
-from activities.api.removal import RemovalDecision
+from activities.api.children.model import Child
+from activities.api.children.removal import RemovalDecision
+from activities.api.children.state import ChildState, Phase
+from activities.api.kubernetes.kinds import KORC_APPLICATION_CREDENTIAL, SECRET
+from activities.api.specs.keystoneservice import AccountStatus
+from activities.api.steps.decision import Body, reference_to
 from activities.delivery import backup
 from activities.delivery.backup import PREFLIGHT
 from activities.keystone import korc
@@ -19,7 +20,6 @@ from activities.kinds.keystoneservice import password as rotation
 from activities.kinds.keystoneservice.account import decide_account
 from activities.kinds.keystoneservice.kind import live_credential
 from activities.kinds.keystoneservice.password import desired_password
-from activities.kinds.keystoneservice.spec import AccountStatus
 from activities.kinds.keystoneuser import decide as user_order
 from activities.kinds.keystoneuser import manifests as user_manifests
 from activities.kinds.keystoneuser import reasons as user_reasons

@@ -5,24 +5,24 @@ from typing import Any
 
 import pytest
 
-from activities.api import gates as shared
-from activities.api.address import Address
-from activities.api.child import Child
-from activities.api.decision import Decision, ObjectKey, Observed, WriteOperation, fingerprint
-from activities.api.kinds import DATABASE, SECRET, SERVICE_ACCOUNT
-from activities.api.naming import FIELD_MANAGER
-from activities.api.openbao import CLIENT_KEYS, OpenBaoAddress, VaultProvider
-from activities.api.removal import RemovalDecision
-from activities.api.verdict import Verdict
-from activities.delivery import database_engine
+from activities.api.children.model import Child
+from activities.api.children.naming import FIELD_MANAGER
+from activities.api.children.removal import RemovalDecision
+from activities.api.kubernetes.address import Address
+from activities.api.kubernetes.kinds import DATABASE, SECRET, SERVICE_ACCOUNT
+from activities.api.orders import gates as shared
+from activities.api.orders.verdict import Verdict
+from activities.api.planes.openbao import CLIENT_KEYS, OpenBaoAddress, VaultProvider
+from activities.api.specs.mariadbdatabase import MariaDBDatabaseSpec
+from activities.api.steps.decision import Decision, ObjectKey, Observed, WriteOperation, fingerprint
 from activities.delivery.secret import delivered_name
 from activities.kinds.mariadbdatabase import delivery, manifests, provision, reasons, removal, sql
 from activities.kinds.mariadbdatabase import kind as gates
 from activities.kinds.mariadbdatabase.kind import KIND, skipped_delivery
 from activities.kinds.mariadbdatabase.manifests import DatabaseOrder
 from activities.kinds.mariadbdatabase.provision import decide_credential
-from activities.kinds.mariadbdatabase.spec import MariaDBDatabaseSpec
 from activities.kinds.mariadbdatabase.sql import SchemaName, is_system_schema
+from activities.mariadb import database_engine
 from tests.support.decisions.databases import Object, order, ordered, plane
 
 NOW = datetime(2026, 1, 1, tzinfo=UTC)

@@ -5,7 +5,8 @@ from typing import Any
 
 import pytest
 
-from activities.api.kinds import (
+from activities.api.children.naming import ownership_labels
+from activities.api.kubernetes.kinds import (
     CLUSTER_SECRET_STORE,
     CONTROL_PLANE,
     DATABASE,
@@ -16,14 +17,13 @@ from activities.api.kinds import (
     VAULT_DYNAMIC_SECRET,
     Kind,
 )
-from activities.api.naming import ownership_labels
-from activities.api.order import OrderRef
+from activities.api.orders.identity import OrderRef
 from activities.kinds.mariadbdatabase import removal
 from activities.kinds.mariadbdatabase.kind import KIND
 from tests.support.registry import REGISTRY
 from tests.support.watcher.handlers import House
 from tests.support.watcher.objects import Object, order, plane, with_condition
-from watcher.events.mapping import sources_of
+from watcher.events.sources import sources_of
 
 EDGE = "edge-1"
 AT_HOME = (EXTERNAL_SECRET, VAULT_DYNAMIC_SECRET, SECRET)

@@ -9,8 +9,8 @@ from unittest import mock
 import pytest
 from temporalio.exceptions import ApplicationError
 
-from activities.api.kinds import DATABASE, EXTERNAL_SECRET, MARIADB, MARIADB_DATABASE, VAULT_DYNAMIC_SECRET
-from activities.api.requests import ROTATE_NOW
+from activities.api.kubernetes.kinds import DATABASE, EXTERNAL_SECRET, MARIADB, MARIADB_DATABASE, VAULT_DYNAMIC_SECRET
+from activities.api.orders.requests import ROTATE_NOW
 from activities.clients.errors import OpenBaoError
 from activities.engine import claims
 from activities.engine.errors import StepExpired
@@ -27,7 +27,7 @@ from activities.kinds.mariadbdatabase.removal import DATABASES, GENERATORS, Sche
 from activities.kinds.mariadbdatabase.sql import DatabaseUsers
 from activities.kinds.mariadbdatabase.steps import provision, revocation, schema
 from activities.kinds.mariadbdatabase.steps.context import DatabaseContext, keystone_cluster, read_claim
-from activities.kinds.mariadbdatabase.steps.revocation import ReplicatedServers
+from activities.kinds.mariadbdatabase.steps.replicas import ReplicatedServers
 from tests.support import clock
 from tests.support.decisions.databases import plane
 from tests.support.decisions.objects import seen

@@ -2,8 +2,8 @@
 
 from dataclasses import replace
 
-from activities.api.address import Address
-from activities.api.decision import Body, ObjectKey
+from activities.api.kubernetes.address import Address
+from activities.api.steps.decision import Body, ObjectKey
 from activities.kinds.mariadbdatabase import delivery, manifests, provision, removal
 from activities.kinds.mariadbdatabase import sql as mariadbdatabase_sql
 from activities.kinds.mariadbdatabase.kind import PLANE_USE

@@ -7,9 +7,9 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from activities.api.decision import reference
-from activities.api.kinds import MARIADB, SECRET, VAULT_DYNAMIC_SECRET
-from activities.api.removal import RemovalDecision
+from activities.api.children.removal import RemovalDecision
+from activities.api.kubernetes.kinds import MARIADB, SECRET, VAULT_DYNAMIC_SECRET
+from activities.api.steps.decision import reference
 from activities.clients.errors import NotServed
 from activities.engine import claims
 from activities.engine.errors import StepObsolete
@@ -17,8 +17,10 @@ from activities.kinds.mariadbdatabase import manifests, teardown
 from activities.kinds.mariadbdatabase.removal import SchemaDisposition, SchemaProgress
 from activities.kinds.mariadbdatabase.steps import provision, schema
 from activities.kinds.mariadbdatabase.steps.context import DatabaseContext
-from activities.kinds.mariadbdatabase.steps.evidence import TeardownRecord, possible_users, save_record, update_record
-from activities.kinds.mariadbdatabase.steps.revocation import ReplicatedServers, usable_openbao
+from activities.kinds.mariadbdatabase.steps.evidence import possible_users, update_record
+from activities.kinds.mariadbdatabase.steps.openbao import usable_openbao
+from activities.kinds.mariadbdatabase.steps.record import TeardownRecord, save_record
+from activities.kinds.mariadbdatabase.steps.replicas import ReplicatedServers
 from tests.support import clock
 from tests.support.decisions.objects import live, seen
 from tests.support.steps.contexts import has_written, put, writes_only_under_guard

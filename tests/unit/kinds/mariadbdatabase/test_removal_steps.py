@@ -9,9 +9,9 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from activities.api.decision import reference
-from activities.api.kinds import MARIADB_DATABASE, SECRET
-from activities.api.openbao import CLIENT
+from activities.api.kubernetes.kinds import MARIADB_DATABASE, SECRET
+from activities.api.planes.openbao import CLIENT
+from activities.api.steps.decision import reference
 from activities.clients.errors import OpenBaoError
 from activities.engine import claims
 from activities.kinds.mariadbdatabase import manifests
@@ -19,7 +19,7 @@ from activities.kinds.mariadbdatabase.removal import SchemaDisposition, SchemaPr
 from activities.kinds.mariadbdatabase.sql import DatabaseUsers, SchemaName
 from activities.kinds.mariadbdatabase.steps import evidence, provision, revocation, schema
 from activities.kinds.mariadbdatabase.steps.context import DatabaseContext, reissuing_untrusted_certificate
-from activities.kinds.mariadbdatabase.steps.evidence import TeardownRecord, delete_record, save_record
+from activities.kinds.mariadbdatabase.steps.record import TeardownRecord, delete_record, save_record
 from tests.support import clock
 from tests.support.decisions.databases import plane
 from tests.support.decisions.objects import seen

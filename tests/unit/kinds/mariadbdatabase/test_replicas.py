@@ -5,7 +5,7 @@ import time
 
 import pytest
 
-from activities.api.kinds import CONTROL_PLANE, LEASE
+from activities.api.kubernetes.kinds import CONTROL_PLANE, LEASE
 from activities.clients.errors import ClusterError, OpenBaoError
 from activities.kinds.mariadbdatabase.delivery import MAY_STAY_OPEN
 from tests.support.stories.database_access import ENDS, connected, delete, revoke, rotate_now

@@ -5,7 +5,7 @@ from dataclasses import replace
 
 import pytest
 
-from activities.api.kinds import DATABASE, LEASE
+from activities.api.kubernetes.kinds import DATABASE, LEASE
 from activities.clients.errors import OpenBaoError
 from activities.kinds.mariadbdatabase import manifests
 from activities.kinds.mariadbdatabase.delivery import OPEN_CONNECTIONS

@@ -6,13 +6,13 @@ from collections.abc import Sequence
 import pytest
 from temporalio.exceptions import ApplicationError
 
-from activities.api.kinds import CERTIFICATE, LEASE, MARIADB, SECRET, VAULT_DYNAMIC_SECRET
-from activities.api.openbao import CLIENT
-from activities.api.requests import ROTATE_NOW
+from activities.api.kubernetes.kinds import CERTIFICATE, LEASE, MARIADB, SECRET, VAULT_DYNAMIC_SECRET
+from activities.api.orders.requests import ROTATE_NOW
+from activities.api.planes.openbao import CLIENT
+from activities.api.specs.mariadbdatabase import REFRESH
 from activities.clients.errors import UsersNotRevoked
 from activities.kinds.mariadbdatabase.delivery import live_credential
 from activities.kinds.mariadbdatabase.manifests import SCHEMA_KEY, SCHEMA_LOST, credentials_name, unrevoked_name
-from activities.kinds.mariadbdatabase.spec import REFRESH
 from activities.kinds.mariadbdatabase.sql import COLLATION
 from tests.support import clock
 from tests.support.fakes.keystone import SOMEBODY
@@ -20,7 +20,7 @@ from tests.support.fakes.mariadb import Schema
 from tests.support.fakes.rules import V2_6
 from tests.support.stories.databases import SCHEMA, Databases
 from tests.support.stories.known import in_memory
-from tests.support.stories.lockouts import LockedOut
+from tests.support.stories.revoke_requests import Revoked
 from tests.support.stories.story import ready
 from tests.support.world import run
 
@@ -278,13 +278,13 @@ async def test_deletion_goes_on_after_five_minutes_without_the_certificate_and_r
     assert await story.find("one") is None
     assert (list(story.mariadb.users), list(story.mariadb.schemas)) == ([user], [SCHEMA])
 
-    lockout = LockedOut(story)
-    (access,) = await lockout.take()
+    revoke_request = Revoked(story)
+    (access,) = await revoke_request.take()
     assert (access.done, access.final) == (False, True)
     assert f"='{SCHEMA}'" in access.message
     await story.cert_manager_is_back()
     await story.turns(1)
-    (access,) = await lockout.passes()
+    (access,) = await revoke_request.passes()
     assert access.done
     assert not story.mariadb.users
 
@@ -321,14 +321,14 @@ async def test_shared_user_without_a_lease_blocks_the_deletion_until_it_is_dropp
 
 
 @in_memory(Databases)
-async def test_lockout_does_not_report_a_shared_user_without_a_lease_as_ended(story):
+async def test_revoke_does_not_report_a_shared_user_without_a_lease_as_ended(story):
     await place(story)
     older = await lose_the_lease_of_a_shared_user(story)
-    lockout = LockedOut(story)
-    (access,) = await lockout.take()
+    revoke_request = Revoked(story)
+    (access,) = await revoke_request.take()
     assert (access.done, access.final, list(story.mariadb.users)) == (False, True, [older])
     del story.mariadb.users[older]
-    (access,) = await lockout.passes()
+    (access,) = await revoke_request.passes()
     assert access.done
 
 
@@ -452,19 +452,19 @@ async def test_order_in_use_gets_its_role_back_although_its_schema_has_lost_the_
 
 
 @in_memory(Databases)
-async def test_undo_does_not_wait_for_openbao_but_a_lockout_does(story):
+async def test_undo_does_not_wait_for_openbao_but_revoke_does(story):
     await place(story)
     await story.openbao_stops()
-    lockout = LockedOut(story)
-    assert [access.pending for access in await lockout.take(1)] == [True]
-    assert [access.final for access in await lockout.give_back(1)] == [True]
+    revoke_request = Revoked(story)
+    assert [access.pending for access in await revoke_request.take(1)] == [True]
+    assert [access.final for access in await revoke_request.give_back(1)] == [True]
 
 
 @in_memory(Databases)
-async def test_undo_waits_for_users_that_the_lockout_could_not_drop_yet(story):
+async def test_undo_waits_for_users_that_revoke_could_not_drop_yet(story):
     await place(story)
     await story.certificate_is_lost("3000")
-    assert [access.pending for access in await LockedOut(story).give_back(1)] == [True]
+    assert [access.pending for access in await Revoked(story).give_back(1)] == [True]
 
 
 @pytest.mark.parametrize("lost", ["role", "schema"])
@@ -551,11 +551,11 @@ async def test_later_order_of_the_same_name_locks_the_users_that_were_left(story
 
 
 @in_memory(Databases)
-async def test_lockout_finds_the_schema_of_unrevoked_users_in_their_record(story):
+async def test_revoke_finds_the_schema_of_unrevoked_users_in_their_record(story):
     await abandon_users(story)
     story.engine.leases.clear()
     await story.ordering.certificate()
-    await LockedOut(story).take()
+    await Revoked(story).take()
     assert not story.mariadb.users
 
 

@@ -2,9 +2,9 @@
 
 import pytest
 
-from activities.api.kinds import CONTROL_PLANE, DATABASE, LEASE, SECRET
+from activities.api.kubernetes.kinds import CONTROL_PLANE, DATABASE, LEASE, SECRET
+from activities.api.specs.mariadbdatabase import REFRESH
 from activities.kinds.mariadbdatabase import manifests
-from activities.kinds.mariadbdatabase.spec import REFRESH
 from activities.kinds.mariadbdatabase.sql import SchemaKey
 from tests.support.fakes.keystone import SOMEBODY
 from tests.support.fakes.mariadb import Schema

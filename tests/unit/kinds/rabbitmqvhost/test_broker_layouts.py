@@ -2,7 +2,7 @@
 
 import pytest
 
-from activities.api.kinds import RABBITMQ_CLUSTER, SECRET
+from activities.api.kubernetes.kinds import RABBITMQ_CLUSTER, SECRET
 from activities.clients.rabbitmq import TlsVerification
 from deploy.local.authority import authority, issue
 from tests.support.fakes.rabbitmq import ADMIN

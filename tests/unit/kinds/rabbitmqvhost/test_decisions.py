@@ -4,13 +4,13 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from activities.api.address import Address
-from activities.api.children import ChildManifests
-from activities.api.controlplane import ControlPlane
-from activities.api.decision import ObjectKey, Observed, parse_child
-from activities.api.kinds import BROKER_PERMISSION, BROKER_USER, RABBITMQ_CLUSTER, SECRET
-from activities.api.order import OrderRef
-from activities.api.rotation import CredentialStatus, Schedule
+from activities.api.children.manifests import ChildManifests
+from activities.api.kubernetes.address import Address
+from activities.api.kubernetes.kinds import BROKER_PERMISSION, BROKER_USER, RABBITMQ_CLUSTER, SECRET
+from activities.api.orders.identity import OrderRef
+from activities.api.orders.rotation import CredentialStatus, Schedule
+from activities.api.planes.controlplane import ControlPlane
+from activities.api.steps.decision import ObjectKey, Observed, parse_child
 from activities.delivery.secret import delivered_reference
 from activities.kinds.rabbitmqvhost import delivery, topology
 from activities.kinds.rabbitmqvhost.bus import BrokerCluster, BrokerReport, broker_address

@@ -2,7 +2,7 @@
 
 import pytest
 
-from activities.api.kinds import BROKER_USER, RABBITMQ_CLUSTER
+from activities.api.kubernetes.kinds import BROKER_USER, RABBITMQ_CLUSTER
 from tests.support.stories.known import in_memory
 from tests.support.stories.ready_vhost import reasons, served
 from tests.support.stories.story import ready

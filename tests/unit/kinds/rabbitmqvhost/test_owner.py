@@ -5,13 +5,13 @@ from copy import deepcopy
 
 import pytest
 
-from activities.api.kinds import BROKER_VHOST, CONTROL_PLANE
-from activities.api.naming import ownership_labels
-from activities.api.order import OrderRef
+from activities.api.children.naming import ownership_labels
+from activities.api.kubernetes.kinds import BROKER_VHOST, CONTROL_PLANE
+from activities.api.orders.identity import OrderRef
 from tests.support.stories.handover_command import hand_over
 from tests.support.stories.known import in_memory
-from tests.support.stories.lockouts import LockedOut
 from tests.support.stories.ready_vhost import reasons, served
+from tests.support.stories.revoke_requests import Revoked
 from tests.support.stories.vhosts import Vhosts
 from tests.support.vhosts import lose, tags_of, vanish
 
@@ -77,7 +77,7 @@ def test_rejected_order_changes_nothing_in_another_orders_vhost(caplog, policy, 
         await story.order(story.one, deletionPolicy=policy)
         await story.turns(8, 1)
         assert ((await reasons(story))[0], await story.child("Vhost")) == ("VhostCollision", None)
-        await LockedOut(story).take()
+        await Revoked(story).take()
         # An order that has never had a user does not wait for a replica.
         await story.report(True, whole=False)
         await deleted(story)

@@ -6,14 +6,14 @@ from typing import Any
 
 import pytest
 
-from activities.api.address import Address
-from activities.api.child import Child
-from activities.api.children import REVOKED, ChildManifests
-from activities.api.controlplane import ControlPlane
-from activities.api.decision import Body, Decision, WriteOperation, fingerprint, reference
-from activities.api.kinds import BROKER_USER, BROKER_VHOST, RABBITMQ_CLUSTER, SECRET, Kind
-from activities.api.removal import RemovalDecision
-from activities.api.rotation import CredentialStatus, Schedule
+from activities.api.children.manifests import REVOKED, ChildManifests
+from activities.api.children.model import Child
+from activities.api.children.removal import RemovalDecision
+from activities.api.kubernetes.address import Address
+from activities.api.kubernetes.kinds import BROKER_USER, BROKER_VHOST, RABBITMQ_CLUSTER, SECRET, Kind
+from activities.api.orders.rotation import CredentialStatus, Schedule
+from activities.api.planes.controlplane import ControlPlane
+from activities.api.steps.decision import Body, Decision, WriteOperation, fingerprint, reference
 from activities.kinds.rabbitmqvhost import provision, reasons, removal, topology
 from activities.kinds.rabbitmqvhost import users as repair
 from activities.kinds.rabbitmqvhost.bus import BrokerCluster, BrokerReport, LoginResult, LoginState, cluster_name

@@ -7,8 +7,7 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from activities.api.decision import Body, reference
-from activities.api.kinds import (
+from activities.api.kubernetes.kinds import (
     BROKER_PERMISSION,
     BROKER_USER,
     BROKER_VHOST,
@@ -17,6 +16,7 @@ from activities.api.kinds import (
     RABBITMQ_VHOST,
     SECRET,
 )
+from activities.api.steps.decision import Body, reference
 from activities.clients import rabbitmq
 from activities.kinds.rabbitmqvhost.bus import BrokerReport
 from activities.kinds.rabbitmqvhost.steps import broker, children

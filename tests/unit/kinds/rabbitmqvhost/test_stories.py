@@ -6,8 +6,8 @@ from unittest import mock
 import pytest
 from temporalio.exceptions import ApplicationError
 
-from activities.api.kinds import BROKER_PERMISSION, BROKER_USER, BROKER_VHOST, RABBITMQ_CLUSTER, SECRET
-from activities.api.order import OrderRef
+from activities.api.kubernetes.kinds import BROKER_PERMISSION, BROKER_USER, BROKER_VHOST, RABBITMQ_CLUSTER, SECRET
+from activities.api.orders.identity import OrderRef
 from activities.clients.errors import ClusterError, NotServed
 from tests.support.fakes.rabbitmq import ADMIN
 from tests.support.kinds import KINDS
@@ -15,8 +15,8 @@ from tests.support.registry import REGISTRY
 from tests.support.runner import Runner
 from tests.support.stories.known import in_memory
 from tests.support.stories.leaks import rotate_now
-from tests.support.stories.lockouts import LockedOut
 from tests.support.stories.ready_vhost import reasons, served
+from tests.support.stories.revoke_requests import Revoked
 from tests.support.stories.story import RESTORES, ready
 from tests.support.stories.tenants import reported
 from tests.support.stories.vhosts import Vhosts
@@ -382,18 +382,18 @@ async def test_end_of_a_user_is_not_confirmed_while_a_node_may_keep_its_connecti
     user = f"{story.vhost()}-v1"
     story.broker.connected.add(user)
     await story.report(True, whole=False)
-    lockout = LockedOut(story)
+    revoke_request = Revoked(story)
     if act == "rotate --now":
         await rotate_now(story, story.one)
     elif act == "revoke":
-        await lockout.take(1)
+        await revoke_request.take(1)
     else:
         await story.delete("one")
 
     async def obstacle():
         """Empty once the end is confirmed."""
         if act == "revoke":
-            return "".join(access.message for access in await lockout.passes(8) if not access.done)
+            return "".join(access.message for access in await revoke_request.passes(8) if not access.done)
         await story.turns(10)
         if act == "delete":
             return "".join((await story.world.torn_down(story.one)).remaining) if await story.find("one") else ""
@@ -479,11 +479,11 @@ async def test_users_are_deleted_unconfirmed_once_the_broker_or_the_plane_is_gon
 
 
 @story_test
-async def test_lockout_does_not_recreate_a_lost_vhost_child(story):
+async def test_revoke_does_not_recreate_a_lost_vhost_child(story):
     await served(story)
     await story.child_is_deleted("Vhost")
     await story.operator.turn()
-    await LockedOut(story).take()
+    await Revoked(story).take()
     assert (story.users(), await story.child("Vhost")) == ([], None)
 
 

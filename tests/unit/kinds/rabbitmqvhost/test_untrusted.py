@@ -5,8 +5,8 @@ from unittest import mock
 
 import pytest
 
-from activities.api.kinds import BROKER_VHOST, SECRET
-from activities.api.naming import child_prefix
+from activities.api.children.naming import child_prefix
+from activities.api.kubernetes.kinds import BROKER_VHOST, SECRET
 from activities.clients.errors import ClusterError
 from tests.support.stories.known import in_memory
 from tests.support.stories.story import ready

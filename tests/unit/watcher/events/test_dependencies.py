@@ -4,7 +4,7 @@ from base64 import b64encode
 from itertools import pairwise
 from pathlib import Path
 
-from activities.api.kinds import (
+from activities.api.kubernetes.kinds import (
     CONTROL_PLANE,
     CREDENTIAL_ROTATION,
     KEYSTONE_SERVICE,
@@ -13,13 +13,13 @@ from activities.api.kinds import (
     SECRET_STORE,
     Kind,
 )
-from activities.api.openbao import CLIENT
+from activities.api.planes.openbao import CLIENT
 from tests.support.fakes import scripted_openbao
 from tests.support.fakes.scripted_apiserver import serving
 from tests.support.watcher.dependencies import signalled
 from tests.support.watcher.handlers import House
 from tests.support.watcher.objects import Object, order, part, plane_with_database, ready, secret, with_condition
-from watcher.queue.probes import DependencyProbes
+from watcher.periodic.probes import DependencyProbes
 
 STORE = "openbao-tenant-store"
 HEALTH = "GET /v1/sys/health"

@@ -6,17 +6,18 @@ from datetime import UTC, datetime
 
 import pytest
 
-from activities.api import kinds
-from activities.api.openbao import PLANE_NAME, PLANE_NAMESPACE, TENANT_STORE
-from activities.api.order import OrderRef
-from activities.keystone import findings, korc
-from activities.keystone.findings import describe_rejected_admin
+from activities.api.kubernetes import kinds
+from activities.api.orders.identity import OrderRef
+from activities.api.planes.openbao import PLANE_NAME, PLANE_NAMESPACE, TENANT_STORE
+from activities.keystone import korc
+from activities.keystone.lookups import findings
+from activities.keystone.lookups.findings import describe_rejected_admin
 from tests.support import clock
 from tests.support.registry import with_planes
 from tests.support.watcher.handlers import House
 from tests.support.watcher.objects import Recorder, child, order, plane, ready, ref, rejected
-from watcher.queue.probes import DependencyProbes
-from watcher.queue.resyncs import PeriodicResyncs
+from watcher.periodic.probes import DependencyProbes
+from watcher.periodic.resyncs import PeriodicResyncs
 
 PERIOD = 3600
 SERVED = OrderRef(kind="ControlPlane", cluster="", namespace="openstack", name="cp")

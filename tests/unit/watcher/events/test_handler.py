@@ -2,7 +2,7 @@
 
 import pytest
 
-from activities.api.kinds import (
+from activities.api.kubernetes.kinds import (
     CONTROL_PLANE,
     KEYSTONE_APPLICATION_CREDENTIAL,
     KEYSTONE_PROJECT,
@@ -13,7 +13,7 @@ from activities.api.kinds import (
     SECRET,
     Kind,
 )
-from activities.api.order import OrderRef, finalizer
+from activities.api.orders.identity import OrderRef, finalizer
 from tests.support.watcher.handlers import DELETING, FINALIZER, House
 from tests.support.watcher.objects import Object, child, naming, order, plane, ready, ref, secret, with_condition
 

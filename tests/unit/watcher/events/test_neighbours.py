@@ -2,13 +2,13 @@
 
 import pytest
 
-from activities.api.gates import AwaitedDependency
-from activities.api.kinds import KEYSTONE_CATALOG_ENTRY as ENTRY
-from activities.api.kinds import KEYSTONE_PROJECT as PROJECT
-from activities.api.kinds import KEYSTONE_ROLE_ASSIGNMENT as ROLE
-from activities.api.kinds import KEYSTONE_SERVICE as SERVICE
-from activities.api.kinds import KEYSTONE_USER as USER
-from activities.api.kinds import MARIADB_DATABASE as DATABASE
+from activities.api.kubernetes.kinds import KEYSTONE_CATALOG_ENTRY as ENTRY
+from activities.api.kubernetes.kinds import KEYSTONE_PROJECT as PROJECT
+from activities.api.kubernetes.kinds import KEYSTONE_ROLE_ASSIGNMENT as ROLE
+from activities.api.kubernetes.kinds import KEYSTONE_SERVICE as SERVICE
+from activities.api.kubernetes.kinds import KEYSTONE_USER as USER
+from activities.api.kubernetes.kinds import MARIADB_DATABASE as DATABASE
+from activities.api.orders.gates import AwaitedDependency
 from tests.support.registry import REGISTRY
 from tests.support.watcher.dependencies import signalled
 from tests.support.watcher.handlers import House

@@ -4,9 +4,9 @@ from random import Random
 
 import pytest
 
-from activities.api.declaration import OrderKind
-from activities.api.kinds import SECRET
-from activities.api.order import OrderRef
+from activities.api.kubernetes.kinds import SECRET
+from activities.api.orders.declaration import OrderKind
+from activities.api.orders.identity import OrderRef
 from activities.api.validation.objects import STATUS
 from activities.clients.kube.target import validated_object
 from tests.support.admission.corpus import mutated
@@ -14,7 +14,7 @@ from tests.support.arbitrary_json import distorted
 from tests.support.registry import REGISTRY
 from tests.support.watcher.handlers import DELETING, House
 from tests.support.watcher.objects import Object, order, owned, ready
-from watcher.events.mapping import sources_of
+from watcher.events.sources import sources_of
 
 JUNK = ("text", "\ud800", 10**400, -1, float("inf"), True, ["text"], [{}], {"name": {}}, "9999-12-31T23:59:59-23:00")
 

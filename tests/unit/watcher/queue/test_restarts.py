@@ -8,12 +8,12 @@ from unittest import mock
 
 import pytest
 
-from activities.api.order import OrderRef
+from activities.api.orders.identity import OrderRef
 from tests.support import clock
 from tests.support.registry import REGISTRY
 from tests.support.watcher.objects import Recorder, ref
 from watcher.index.orders import OrderIndex
-from watcher.queue.recovery import STUCK_SECONDS, StrandedRuns, StuckRuns
+from watcher.periodic.recovery import STUCK_SECONDS, StrandedRuns, StuckRuns
 from watcher.queue.signals import SignalNotAccepted
 from watcher.standalone.server import SILENT_SECONDS, wait_until_unresponsive
 
@@ -35,11 +35,11 @@ async def test_run_that_gets_stuck_again_and_again_is_restarted_with_growing_pau
 
 
 @clock.virtual
-async def test_ten_runs_are_restarted_in_a_second_and_a_lockout_goes_first():
-    lockout = OrderRef.parse("Lockout:openstack/lockout")
+async def test_ten_runs_are_restarted_in_a_second_and_revoke_goes_first():
+    revoke_request = OrderRef.parse("Lockout:openstack/lockout")
     orders = [ref("team-a", f"order-{number}") for number in range(100)]
-    restarts = await restarts_within(STUCK_SECONDS + 1.95, [*orders, lockout])
-    assert [each for _, each in restarts] == [lockout, *orders[:19]]
+    restarts = await restarts_within(STUCK_SECONDS + 1.95, [*orders, revoke_request])
+    assert [each for _, each in restarts] == [revoke_request, *orders[:19]]
 
 
 @pytest.mark.parametrize("moved", [False, True])

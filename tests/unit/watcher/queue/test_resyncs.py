@@ -8,17 +8,17 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from activities.api import kinds
-from activities.api.times import rfc3339
-from activities.keystone import findings
-from activities.keystone.findings import describe_rejected_admin
-from activities.keystone.logins import login
+from activities.api.kubernetes import kinds
+from activities.api.text.times import rfc3339
+from activities.keystone.logins import rejected_passwords
+from activities.keystone.lookups import findings
+from activities.keystone.lookups.findings import describe_rejected_admin
 from tests.support import clock
 from tests.support.registry import with_planes
 from tests.support.watcher.handlers import House
 from tests.support.watcher.objects import Recorder, child, order, plane, ready, ref, rejected, secret, with_condition
-from watcher.queue.overdue import signal_overdue
-from watcher.queue.resyncs import PeriodicResyncs
+from watcher.periodic.overdue import signal_overdue
+from watcher.periodic.resyncs import PeriodicResyncs
 from watcher.queue.signals import SignalNotAccepted
 
 PERIOD = 3600
@@ -86,7 +86,7 @@ async def test_unready_orders_rotations_and_orders_with_a_rejected_password_are_
     for kind in (kinds.KEYSTONE_PROJECT, kinds.RABBITMQ_VHOST, kinds.CREDENTIAL_ROTATION):
         site.put(ready(order(kind.kind.lower())), kind)
     site.put(with_condition(order("paused"), "Ready", "False", reason="Paused"))
-    site.report("locked", "CredentialMinted", login._CAUSES, kinds.KEYSTONE_APPLICATION_CREDENTIAL)
+    site.report("locked", "CredentialMinted", rejected_passwords._CAUSES, kinds.KEYSTONE_APPLICATION_CREDENTIAL)
     async with site.resyncing():
         assert set(await site.within(2 * PERIOD)) == {"keystoneproject", "rabbitmqvhost"}
 

@@ -5,13 +5,13 @@ from contextlib import asynccontextmanager
 
 import pytest
 
-from activities.api import kinds
-from activities.api.order import finalizer
-from activities.api.requests import RESYNC_REQUESTED, ROTATE_NOW
+from activities.api.kubernetes import kinds
+from activities.api.orders.identity import finalizer
+from activities.api.orders.requests import RESYNC_REQUESTED, ROTATE_NOW
 from tests.support import clock
 from tests.support.watcher.handlers import DELETING, House
 from tests.support.watcher.objects import Recorder, order
-from watcher.queue.overdue import signal_blocked
+from watcher.periodic.overdue import signal_blocked
 from watcher.queue.workqueue import WorkQueue
 
 PROJECT = {"projectRef": {"name": "project"}}

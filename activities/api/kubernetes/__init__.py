@@ -1,0 +1,1 @@
+"""What all Kubernetes objects share: their kinds, their metadata, and the data of Secrets."""

@@ -1,0 +1,1 @@
+"""The request that `revoke` records, and its progress. `activities.revoke` carries it out."""

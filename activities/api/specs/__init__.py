@@ -1,0 +1,1 @@
+"""The spec and status of each kind of order, which repeat the validation of its CRD."""

@@ -1,0 +1,1 @@
+"""What a step receives and returns, and when it runs again."""

@@ -1,0 +1,1 @@
+"""Parses and formats text: durations, users' documents, suggested commands and HTTP responses."""

@@ -1,0 +1,1 @@
+"""How a service and its endpoints are registered in Keystone's catalog."""

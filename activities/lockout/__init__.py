@@ -1,1 +1,0 @@
-"""The work of a lockout, which takes the access of one namespace away or gives it back."""

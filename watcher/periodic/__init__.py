@@ -1,0 +1,1 @@
+"""The jobs that signal orders without an event."""
