@@ -251,13 +251,18 @@ class OverlappingRotation:
         """True if the generation stays for a grace period when it is replaced."""
         return generation in self.credentials
 
+    def awaits_confirmation(self, generation: int) -> bool:
+        """True if the generation's child is gone, but its revocation is not confirmed yet."""
+        return False
+
     def with_recovered_status(self) -> Self:
         """Returns a copy whose status is corrected by the children and the delivered Secret."""
         if self.delivered > max(self.live, self.previous):
             # The delivered Secret is ahead of the status, so the status must be lost or out of date.
             return self._with_delivered_as_live()
         if self.previous not in self.credentials:
-            return self._with_previous_generation(0, self.observed.now)
+            may_still_work = not self.in_grace and self.awaits_confirmation(self.previous)
+            return self if may_still_work else self._with_previous_generation(0, self.observed.now)
         # Apply a shortened `gracePeriod` to the grace period in progress too, so that a leaked credential can be
         # revoked sooner.
         latest = self._end_of_grace(self.previous, self.observed.now)

@@ -23,6 +23,7 @@ from datetime import datetime
 from enum import Enum
 from typing import Any, Self
 
+from activities.keystone.deletion.revocation import revocations
 from activities.api.children.manifests import read_requested_generation, read_revoked_generation
 from activities.api.children.model import Child
 from activities.api.children.naming import keystone_name_key
@@ -216,6 +217,10 @@ class Generations(OverlappingRotation):
             and generation > self.revoked
             and not self.end_reason(generation)
         ]
+
+    def awaits_confirmation(self, generation: int) -> bool:
+        name = self.terms.children.name(f"{CREDENTIAL}{generation}")
+        return any(revoking.name == name for revoking in revocations(self.terms.children.marks, self.observed))
 
     def status_to_report(self) -> CredentialStatus:
         status = super().status_to_report()
