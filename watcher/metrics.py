@@ -50,6 +50,7 @@ class GaugeValues:
     orphans: dict[str, int] = field(default_factory=dict)
     unrevoked_orphans: Mapping[str, int] = field(default_factory=dict)
     pending_orphans: Mapping[str, int] = field(default_factory=dict)
+    end_dates: Mapping[str, float] = field(default_factory=dict)
     unevicted_pods: Mapping[str, str] = field(default_factory=dict)
     unanswered_probe: float = 0.0
     unserved_planes: int = 0
@@ -159,6 +160,10 @@ _gauge(
 _gauge(
     "c5c3_namespaces_with_pending_orphans", "Namespaces whose orphaned access is about to be revoked",
     lambda s: (Observation(count, {"cluster": cluster_label(name)}) for name, count in s.pending_orphans.items()),
+)  # fmt: skip
+_gauge(
+    "c5c3_assignment_end_timestamp_seconds", "End date of each namespace assignment that expires within 14 days",
+    lambda snapshot: (Observation(date, {"assignment": name}) for name, date in snapshot.end_dates.items()),
 )  # fmt: skip
 _gauge(
     "c5c3_unevicted_pod", "1 for each order that names a pod which uses a replaced credential and is not evicted",

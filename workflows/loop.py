@@ -11,10 +11,11 @@ from temporalio.exceptions import ActivityError, ApplicationError
 from temporalio.exceptions import TimeoutError as TemporalTimeout
 
 with workflow.unsafe.imports_passed_through():
-    from activities.api.orders import conditions
+    from activities.api.orders import conditions, gates
     from activities.api.orders.declaration import OrderKind
     from activities.api.orders.identity import OrderRef
     from activities.api.orders.verdict import Outcome, Verdict
+    from activities.api.planes.controlplane import ControlPlane
     from activities.api.steps import payloads, poll_intervals
     from activities.api.temporal import retries
     from activities.api.temporal.replies import Described, phase_of
@@ -89,6 +90,7 @@ class OrderWorkflow:
         before = run_state or RunState()
         self.ref = OrderRef.parse(workflow.info().workflow_id)
         self.order = payloads.ObservedOrder()
+        self._plane: ControlPlane | None = None
         self.usable = False
         self.orphaned = before.orphaned
         self.result = ReconcileResult(tearing_down=self.tearing_down, verdicts=before.verdicts)
@@ -306,6 +308,7 @@ class OrderWorkflow:
         """Stores the order that `admit` or `examine` has read. An edit or a resync of it shortens the back-off."""
         before = self.order
         self.order = admission.order
+        self._plane = admission.plane
         self.ref = self.ref.under(admission.made_on or self.ref.cluster)
         is_edited = (before.uid, before.generation) != (self.order.uid, self.order.generation)
         # Reset the backoff after an edit, which may have fixed the problem. The first read has no earlier version to
@@ -354,6 +357,7 @@ class OrderWorkflow:
             workflow.now(),
             conditions.PAUSED if self.order.paused else conditions.NOT_ALL_READY,
             removed,
+            gates.describe_end_date(self.ref, self._plane, workflow.now()),
         )
         if patch is not None:
             version = self.order.resource_version

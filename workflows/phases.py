@@ -77,7 +77,8 @@ class ProvisioningWorkflow(OrderWorkflow):
     def _resync_needs_steps(self, check_outcome: Outcome) -> bool:
         """True at a resync of a Ready order whose steps may end a wait, or read what the check does not."""
         reading = [condition.type for condition in self.kind.conditions if condition.is_read_at_resync]
-        has_work = any(verdict.requeue_after or verdict.type in reading for verdict in check_outcome.verdicts)
+        verdicts = check_outcome.verdicts
+        has_work = any(verdict.requeue_after or verdict.needs_resync or verdict.type in reading for verdict in verdicts)
         return has_work and self.requests.is_manual
 
     async def _inspect(self, admission: payloads.AdmissionResult, outcome: Outcome) -> Outcome:

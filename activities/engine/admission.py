@@ -1,6 +1,7 @@
 """Reads an order with its ControlPlane and revoke requests, and runs the gates that precede its steps."""
 
 import logging
+from datetime import UTC, datetime
 from functools import partial
 from typing import Any, NamedTuple
 
@@ -360,11 +361,23 @@ def _shows_signs_of_a_move(ref: OrderRef, order: ObservedOrder) -> bool:
 # -- admission ---------------------------------------------------------------------------------------------------------
 
 
+def _expired_at(ref: OrderRef, admission: AdmissionResult) -> datetime | None:
+    """Returns the end date of the order's namespace if it has passed, and no pause delays its effect.
+
+    A paused order waits for the revoke request, whose first pass records that the order was complete.
+    """
+    plane = admission.plane
+    if plane is None or plane.paused or admission.order.paused or ref.kind == CONTROL_PLANE.kind:
+        return None
+    entry = plane.assignment(ref.namespace, ref.cluster)
+    return entry.expires_at if entry and entry.has_expired(datetime.now(UTC)) else None
+
+
 class OrderReadResult(NamedTuple):
     """An order as it was read, with its body and its cluster. Those two are None if the order counts as gone.
 
-    raw       the body, for updating the order. Read its values from `admission.order`, which is validated
-    revoke requests  those that have revoked the access of only this order, while it was gone. `admission` ignores them
+    raw              the body, for updating the order. Read its values from `admission.order`, which is validated
+    revoke_requests  those that have revoked the access of only this order, while it was gone. `admission` ignores them
     """
 
     admission: AdmissionResult
@@ -480,8 +493,9 @@ class AdmissionReader:
     ) -> AdmissionResult:
         """Runs the gates, and sets `refused` for the first that fails."""
         kind = self._kinds[ref.kind]
-        if closed := next((revoke_request for revoke_request in revoke_requests if revoke_request.is_closed), None):
-            return self._rejected(ref, admission, gates.access_revoked_failure(ref, closed))
+        closed = next((revoke_request for revoke_request in revoke_requests if revoke_request.is_closed), None)
+        if revoked := gates.check_not_revoked(ref, closed, _expired_at(ref, admission)):
+            return self._rejected(ref, admission, revoked)
         gate = gates.check_spec(admission.order.invalid) or kind.check_assignment(
             ref, admission.order.plane_key, admission.plane
         )

@@ -28,6 +28,7 @@ IMPORTS = "c5c3.io/imports-project"
 The order that has made the project finds its users by it.
 """
 
+_OWNER_TAG = "c5c3-namespace="
 RETENTION_RECORD = "c5c3.io/retained-by-assignment"
 """Annotation of a K-ORC Project whose namespace assignment has `retainProjects`, or had it until its removal."""
 RETAINED_BY_ASSIGNMENT = "The namespace assignment has retainProjects: true, which overrides deletionPolicy."
@@ -125,6 +126,8 @@ def assign_command(order: OrderRef, plane: ControlPlane, name: str, domain_name:
 def command_to_add_quota_url(plane: ControlPlane, entry: NamespaceAssignment, service: str) -> str:
     """Returns a command that only adds the service's URL, because it repeats a value that the entry has."""
     words = ["c5c3-orders", "plane", "assign", plane.key, _entry_argument(*entry.place)]
+    if entry.class_quotas and service in entry.class_quotas.by_service:
+        return join([*words, f"--quota-class={entry.quota_class}"])
     limits = entry.quotas.by_service.get(service)
     if not limits:
         project = min(name for name, quotas in entry.project_quotas.items() if service in quotas.by_service)
@@ -144,6 +147,16 @@ def _format_cli_option(option: str, value: str) -> str:
     return f"{option}{separator}{quote(value)}"
 
 
+def owner_tag(order: OrderRef) -> str:
+    """Returns the tag that names a project's namespace for people. It proves nothing, because an admin can set it."""
+    return _OWNER_TAG + order.namespace + (f"@{order.cluster}" if order.cluster else "")
+
+
+def tagged_owner(tags: Iterable[str]) -> str:
+    """Returns NAMESPACE[@CLUSTER] from a project's tags, or an empty string."""
+    return next((tag.removeprefix(_OWNER_TAG) for tag in sorted(tags) if tag.startswith(_OWNER_TAG)), "")
+
+
 # -- quotas ------------------------------------------------------------------------------------------------------------
 # Determines the quotas that a namespace assignment gives to one project.
 #
@@ -152,28 +165,30 @@ def _format_cli_option(option: str, value: str) -> str:
 # such entries.
 
 
-def requested_quotas(inputs: StepInput) -> QuotaValues:
-    """Returns the quotas for the project that the order reports.
+def requests_quotas(inputs: StepInput) -> bool:
+    """True if the project that the order reports has quotas, or would have them if their class existed.
 
     This only decides whether `set_quotas` runs. That step reads the project's name and ID from the child.
     """
     entry = inputs.plane.assignment(inputs.ref.namespace, inputs.ref.cluster) if inputs.plane else None
     if entry is None:
-        return {}
+        return False
     spec = inputs.order.spec
     name = spec.get("projectName") or inputs.ref.name
     project_id = inputs.order.status.get("projectID") or ""
-    return quotas_of_project(entry, name, project_id, existing=bool(spec.get("existing")))
+    existing = bool(spec.get("existing"))
+    if entry.lacks_class:
+        return not existing or override_name(entry, name, project_id, existing=True) is not None
+    return bool(quotas_of_project(entry, name, project_id, existing=existing))
 
 
 def quotas_of_project(entry: NamespaceAssignment, name: str, project_id: str, *, existing: bool) -> QuotaValues:
     """Returns the entry's quotas with the project's overrides. An existing project must be in `projectQuotas`."""
     override = override_name(entry, name, project_id, existing=existing)
-    if override is None:
-        return {} if existing else entry.quotas.by_service
-    overrides = entry.project_quotas[override].by_service
-    merged = {service: limits | overrides.get(service, {}) for service, limits in entry.quotas}
-    return {service: limits for service, limits in merged.items() if limits}
+    if entry.lacks_class or (existing and override is None):
+        return {}
+    quotas = entry.shared_quotas
+    return (quotas if override is None else quotas.overridden_by(entry.project_quotas[override])).by_service
 
 
 def override_name(entry: NamespaceAssignment, name: str, project_id: str, *, existing: bool) -> str | None:

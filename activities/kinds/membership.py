@@ -12,7 +12,7 @@ from activities.api.kubernetes.meta import Meta
 from activities.api.orders.declaration import OrderKind
 from activities.api.orders.identity import OrderRef, holder_identity
 from activities.api.orders.references import name_at, referenced_orders
-from activities.api.planes.plane_spec import Group
+from activities.api.planes.plane_spec import Subject
 from activities.api.revoke.owners import namespace_label
 from activities.api.specs.keystoneproject import KeystoneProjectStatus
 from activities.api.specs.keystoneuser import KeystoneUserSpec, KeystoneUserStatus
@@ -29,8 +29,8 @@ from activities.keystone.children import adoption, ids
 from activities.keystone.lookups import findings
 from activities.keystone.lookups.existence import PROBE
 from activities.keystone.membership import (
-    GroupMembership,
     Membership,
+    SubjectMembership,
     condition_of,
     granted_assignments,
     is_role_missing_in_keystone,
@@ -191,11 +191,13 @@ async def read(ctx: StepContext, targets: Mapping[str, Sequence[Object]]) -> Mem
     )
 
 
-async def read_for_group(ctx: StepContext, group: Group, targets: Mapping[str, Sequence[Object]]) -> GroupMembership:
-    """Returns the group with the project that the order refers to. The project's order must exist."""
+async def read_for_subject(
+    ctx: StepContext, subject: Subject, targets: Mapping[str, Sequence[Object]]
+) -> SubjectMembership:
+    """Returns the group or person with the project that the order refers to. The project's order must exist."""
     (project,) = targets["project"]
-    return GroupMembership(
-        group=group,
+    return SubjectMembership(
+        subject=subject,
         project=KeystoneProjectStatus.model_validate(project.get("status") or {}),
         project_children=await _referenced_manifests(ctx, PROJECT, project),
     )

@@ -1,4 +1,4 @@
-# An order for one role of an ordered user, or of an existing group, on an ordered project.
+# An order for one role of an ordered user, or of an existing group or person, on an ordered project.
 # Every rule is here, in CEL, because a target cluster runs no webhook. The descriptions are the reference documentation of the kind.
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
@@ -27,6 +27,7 @@ spec:
         - {name: Project, type: string, jsonPath: .spec.projectRef.name}
         - {name: Role, type: string, jsonPath: .spec.role}
         - {name: Group, type: string, jsonPath: .spec.group.name}
+        - {name: Person, type: string, jsonPath: .spec.user.name}
         - {name: Age, type: date, jsonPath: .metadata.creationTimestamp}
         # The first False condition names the cause. Ready's own reason would only be NotAllReady.
         - {name: Reason, type: string, priority: 1, jsonPath: ".status.conditions[?(@.status=='False')].reason"}
@@ -37,11 +38,11 @@ spec:
       schema:
         openAPIV3Schema:
           description: >-
-            Grants a Keystone role on a KeystoneProject in the same namespace, to either a KeystoneUser or an existing
-            group. This namespace's entry in the ControlPlane's spec.namespaceAssignments must list the role in
-            allowedRoles, and the group in allowedGroups. This order blocks the deletion of its KeystoneUser and
-            KeystoneProject. Deleting the order revokes the role, once no KeystoneApplicationCredential references the
-            same user and project.
+            Grants a Keystone role on a KeystoneProject in the same namespace, to a KeystoneUser, or to an existing
+            group or person. This namespace's entry in the ControlPlane's spec.namespaceAssignments must list the role
+            in allowedRoles, the group in allowedGroups, and the person's domain in allowedUserDomains. This order
+            blocks the deletion of its KeystoneUser and KeystoneProject. Deleting the order revokes the role, once no
+            KeystoneApplicationCredential references the same user and project.
           type: object
           required: [spec]
           properties:
@@ -58,11 +59,11 @@ spec:
               type: object
               required: [controlPlaneRef, projectRef, role]
               x-kubernetes-validations:
-                - rule: has(self.userRef) != has(self.group)
-                  message: exactly one of userRef and group is required
+                - rule: "[has(self.userRef), has(self.group), has(self.user)].exists_one(isSet, isSet)"
+                  message: exactly one of userRef, group and user is required
                 # The rules of a field do not apply when the field is added or removed.
-                - rule: has(self.group) == has(oldSelf.group)
-                  message: userRef and group are immutable; delete and re-create the KeystoneRoleAssignment to bind another user or group
+                - rule: has(self.group) == has(oldSelf.group) && has(self.user) == has(oldSelf.user)
+                  message: userRef, group and user are immutable; delete and re-create the KeystoneRoleAssignment to bind another user or group
               properties:
                 controlPlaneRef:
                   description: >-
@@ -94,7 +95,7 @@ spec:
                       message: controlPlaneRef.namespace is immutable; delete and re-create the KeystoneRoleAssignment to move it to another ControlPlane
                 userRef:
                   description: >-
-                    The KeystoneUser in this namespace that gets the role. Set either userRef or group. Immutable.
+                    The KeystoneUser in this namespace that gets the role. Set one of userRef, group and user. Immutable.
                   type: object
                   required: [name]
                   properties:
@@ -109,7 +110,7 @@ spec:
                 group:
                   description: >-
                     An existing Keystone group whose members get the role. It must exactly match an entry in the
-                    ControlPlane's allowedGroups for this namespace. Set either userRef or group. Immutable.
+                    ControlPlane's allowedGroups for this namespace. Set one of userRef, group and user. Immutable.
                   type: object
                   required: [name]
                   properties:
@@ -128,6 +129,28 @@ spec:
                   x-kubernetes-validations:
                     - rule: self == oldSelf
                       message: group is immutable; delete and re-create the KeystoneRoleAssignment to bind another group
+                user:
+                  description: >-
+                    A person's existing account, in Keystone's database or in LDAP, that gets the role. The operator
+                    never changes the account. Set one of userRef, group and user. Immutable.
+                  type: object
+                  required: [name, domainName]
+                  properties:
+                    name:
+                      description: The user's name.
+                      type: string
+                      minLength: 1
+                      maxLength: 255
+                      pattern: ^\S(.*\S)?$
+                    domainName:
+                      description: The name of the user's domain. It must be in this namespace's allowedUserDomains.
+                      type: string
+                      minLength: 1
+                      maxLength: 64
+                      pattern: ^\S(.*\S)?$
+                  x-kubernetes-validations:
+                    - rule: self == oldSelf
+                      message: user is immutable; delete and re-create the KeystoneRoleAssignment to bind another user
                 projectRef:
                   description: The KeystoneProject in this namespace on which the role is granted. Immutable.
                   type: object

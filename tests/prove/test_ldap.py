@@ -1,4 +1,4 @@
-"""Groups of a real LDAP domain: Debian's slapd behind the stack's Keystone."""
+"""Groups and people of a real LDAP domain: Debian's slapd behind the stack's Keystone."""
 
 import asyncio
 import secrets
@@ -6,6 +6,7 @@ import socket
 import subprocess
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -122,10 +123,10 @@ async def ldap_domain(stage: Stage, folder: Path) -> AsyncIterator[tuple[str, Di
 
 
 @asynccontextmanager
-async def allowing_groups(stage: Stage, groups: list[dict[str, str]]) -> AsyncIterator[None]:
+async def allowing(stage: Stage, **fields: object) -> AsyncIterator[None]:
     where = (stage.stack, "management", PLANES, CP.namespace, CP.name)
     before = (await kube.get(*where))["spec"]["namespaceAssignments"]
-    await kube.patch(*where, {"spec": {"namespaceAssignments": [{**each, "allowedGroups": groups} for each in before]}})
+    await kube.patch(*where, {"spec": {"namespaceAssignments": [{**each, **fields} for each in before]}})
     try:
         yield
     finally:
@@ -150,7 +151,7 @@ async def test_ldap_user_has_the_role_ordered_for_its_group_until_the_order_is_d
         names = (GROUP, GROUP.upper(), GROUP.replace(" ", "  "), GROUP.replace("É", "E"), "*")
         groups = [{"name": name, "domainName": domain} for name in names]
         exact, capitals, blanks, plain, star = (order(tenant, str(n), group) for n, group in enumerate(groups))
-        async with allowing_groups(real_stack, groups):
+        async with allowing(real_stack, allowedGroups=groups):
             await tenant.ready(tenant.project)
             await exact.place()
             await exact.reads("AssignmentReady", "WaitingForGroup")
@@ -176,6 +177,21 @@ async def test_ldap_user_has_the_role_ordered_for_its_group_until_the_order_is_d
                 assert await token() is None
 
 
+async def test_ldap_person_has_the_ordered_role_until_the_order_is_deleted(real_stack, tenants, tmp_path):
+    tenant = tenants()
+    async with ldap_domain(real_stack, tmp_path) as (domain, directory), directory.running():
+        spec = {"user": {"name": "ZOE", "domainName": domain}, "projectRef": {"name": tenant.name}, "role": "member"}
+        role = tenant.order("KeystoneRoleAssignment", f"{tenant.name}-zoe", **spec)
+        login = partial(real_stack.keystone.login, "zoe", PASSWORD, domain)
+        async with allowing(real_stack, allowedUserDomains=[domain]):
+            await tenant.ready(tenant.project, role)
+            assert await login(tenant.name, project_domain="Default")
+            assert (await role.resync())["ready"]
+            await role.delete()
+            await role.gone()
+        assert (bool(await login()), await login(tenant.name, project_domain="Default")) == (True, None)
+
+
 async def test_resync_finds_a_group_whose_id_is_its_name(real_stack: Stage, tenants: Tenants) -> None:
     """LDAP gives such ids as Keystone's default driver. The stack's admin needs SQL there, so a row stands in."""
     tenant, name = tenants(), unique("developers")
@@ -183,7 +199,7 @@ async def test_resync_finds_a_group_whose_id_is_its_name(real_stack: Stage, tena
     await asyncio.to_thread(mariadb.execute, real_stack.stack, (insert, (name, name)))
     role = order(tenant, "people", {"name": name})
     try:
-        async with allowing_groups(real_stack, [{"name": name}]):
+        async with allowing(real_stack, allowedGroups=[{"name": name}]):
             await tenant.ready(tenant.project, role)
             assert (await role.status())["groupID"] == name
             answer = await role.resync()

@@ -126,6 +126,7 @@ class PlaneViews:
         self.plane = plane = with_namespace_lists(whole, (), ())
         self._registry = registry
         self._allowed = frozenset(whole.spec.korc.service_registrations.allowed_namespaces)
+        self.dated_entries = [entry for entry in whole.spec.namespace_assignments if entry.expires_at]
         self._entries: dict[str, list[NamespaceAssignment]] = {}
         for entry in whole.spec.namespace_assignments:
             self._entries.setdefault(entry.namespace, []).append(entry)
@@ -190,21 +191,24 @@ class PlaneViews:
         needs_entry = kind.check_assignment(ref, plane.key, with_namespace_lists(plane, (), allowed)) is not None
         if entry is None or not needs_entry:
             is_retaining = entry and entry.retain_projects and kind.plane and kind.plane.retains_projects
-            return [shared, "retainProjects"] if is_retaining else [shared]
-        unread = {"retain_projects", "quotas", "project_quotas"}
+            view = [shared, "retainProjects"] if is_retaining else [shared]
+            return [*view, entry.expires_at] if entry and entry.expires_at else view
+        unread = {"retain_projects", "quotas", "project_quotas", "quota_class", "class_quotas", "project_tags"}
         if kind.plane is None or not kind.plane.reads_roles:
-            unread |= {"allowed_roles", "allowed_groups"}
+            unread |= {"allowed_roles", "allowed_groups", "allowed_user_domains"}
         facts: list[object] = [shared, entry.model_dump(exclude=unread)]
         if kind.plane is None or not kind.plane.manages_projects:
             return facts
         # Add only the fields that are set, so that a release with a new field does not signal every project.
         if services := entry.quota_services:
-            facts += [entry.quotas.by_service, plane.spec.quota_endpoints.model_dump(include=services)]
+            facts += [entry.shared_quotas.by_service, plane.spec.quota_endpoints.model_dump(include=services)]
         if plane.spec.quota_endpoints.by_service:
             # The order's message says whether a project that is in use is retained.
             facts.append("usage")
-        if further := entry.model_dump(include={"retain_projects", "project_quotas"}):
+        if further := entry.model_dump(include={"retain_projects", "project_quotas", "project_tags"}):
             facts.append(further)
+        if entry.lacks_class:
+            facts.append(entry.quota_class)
         return facts
 
 

@@ -74,6 +74,14 @@ class RevokeRequestListener:
         if (namespace, name) in self._known:
             self._signal_soon((namespace, name))
 
+    @property
+    def known(self) -> Iterable[RevokeRequest]:
+        return self._known.values()
+
+    def recorded(self, revoke_request: RevokeRequest) -> RevokeRequest | None:
+        """Returns the request that is stored in the same Lease."""
+        return self._known.get((revoke_request.plane_namespace, revoke_request.name))
+
     def is_revoked(self, ref: OrderRef) -> bool:
         """True if a revoke request has revoked the access of the order's namespace."""
         plane = self._index.plane(ref)

@@ -4,6 +4,7 @@ import difflib
 import re
 from collections.abc import Callable, Sequence
 from contextlib import suppress
+from datetime import datetime
 from typing import NamedTuple
 
 import click
@@ -11,6 +12,7 @@ import click
 from activities.api.kubernetes import kinds
 from activities.api.kubernetes.kinds import CONTROL_PLANE, Kind
 from activities.api.text import times
+from activities.api.text.times import rfc3339
 
 MANAGEMENT = "management"
 """The management cluster's name in options and output."""
@@ -75,7 +77,7 @@ class Selection(NamedTuple):
 
 
 class GroupName(NamedTuple):
-    """A group in Keystone. An empty `domain` is the plane's."""
+    """A group or person in Keystone. An empty `domain` is the plane's."""
 
     name: str
     domain: str = ""
@@ -120,6 +122,8 @@ class Assignment(NamedTuple):
     """A namespace that may order, the roles, groups and existing projects that its orders may name, and its quotas.
 
     for_projects  the names of the projects to which the quotas apply. Without any, they apply to the whole namespace
+    adopt_roles   `adoptRoles` of the `projects`
+    quota_class   like `expires`, its value to set. For `plane unassign`, any text removes the field
     """
 
     namespace: str
@@ -129,11 +133,16 @@ class Assignment(NamedTuple):
     projects: tuple[ProjectName, ...] = ()
     quotas: tuple[Quota, ...] = ()
     for_projects: tuple[str, ...] = ()
+    user_domains: tuple[str, ...] = ()
+    project_tags: tuple[str, ...] = ()
+    adopt_roles: bool = False
+    quota_class: str = ""
+    expires: str = ""
 
     @property
     def has_parts(self) -> bool:
-        """True if it names roles, groups, projects or quotas. `plane unassign` then removes only those."""
-        return bool(self.roles or self.groups or self.projects or self.quotas or self.for_projects)
+        """True if it names more than the namespace and its cluster. `plane unassign` then removes only those."""
+        return any(self[2:])
 
 
 class WaitGoal(NamedTuple):
@@ -333,6 +342,31 @@ def group_name(text: str) -> GroupName:
     if not name.strip():
         raise click.BadParameter(f"{text!r} is not NAME or NAME@DOMAIN, as in developers@corp.")
     return GroupName(name.strip(), domain.strip())
+
+
+def person_name(text: str) -> GroupName:
+    """Parses `NAME@DOMAIN`. The last `@` counts, because a user's name can be a mail address."""
+    name, _, domain = text.rpartition("@")
+    if not (name.strip() and domain.strip()):
+        raise click.BadParameter(f"{text!r} is not NAME@DOMAIN, with the user's domain in Keystone, as in alice@corp.")
+    return GroupName(name.strip(), domain.strip())
+
+
+def end_date(text: str) -> str:
+    """Parses a time with its zone, or a date, which means the end of that day in UTC. Returns it in RFC 3339."""
+    with suppress(ValueError, OverflowError):
+        if re.fullmatch(r"\d{4}-\d\d-\d\d", text.strip()):
+            text = f"{text.strip()}T23:59:59Z"
+        moment = datetime.fromisoformat(text.strip().upper())
+        if moment.tzinfo is not None and moment.year >= 2000:
+            return rfc3339(moment)
+    raise click.BadParameter(f"{text!r} is neither a date like 2027-03-31 nor a time like 2027-03-31T22:00:00+02:00.")
+
+
+def project_tag(text: str) -> str:
+    if not re.fullmatch(r"[^\s/,]([^/,\n]{0,253}[^\s/,])?", text.strip()) or text.strip().lower().startswith("c5c3-"):
+        raise click.BadParameter(f"{text!r} must have 1 to 255 characters, no / or comma, and not start with c5c3-.")
+    return text.strip()
 
 
 def keystone_name(text: str) -> str:

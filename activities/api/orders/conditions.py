@@ -73,6 +73,7 @@ def compute_status_patch(
     now: datetime,
     reason: str = NOT_ALL_READY,
     removed_conditions: Mapping[str, str] | None = None,
+    notice: str = "",
 ) -> dict[str, Any] | None:
     """Returns the JSON merge patch for `status`, or None if nothing changes.
 
@@ -81,6 +82,7 @@ def compute_status_patch(
                         False
     reason              the reason of `Ready` if it is False
     removed_conditions  the types of the conditions to remove, each with a status field that is removed too, or ""
+    notice              a further sentence for `Ready` while it is True
 
     `lastTransitionTime` changes only when a condition's status flips. Foreign conditions are kept. A kind whose only
     condition is `Ready` decides its reason itself.
@@ -93,12 +95,14 @@ def compute_status_patch(
     # False.
     if note or READY not in decided:
         decided[READY] = ready_verdict(types, status_of, note, reason)
+    if notice and decided[READY].status:
+        decided[READY] = decided[READY].model_copy(update={"message": f"{decided[READY].message} {notice}"})
     removed_conditions = removed_conditions or {}
     updated = {type_: condition for type_, condition in stored.items() if type_ not in removed_conditions}
     for verdict in decided.values():
         updated[verdict.type] = _condition(stored.get(verdict.type), verdict, generation, now)
     desired: dict[str, Any] = {"observedGeneration": generation, **fields, **dict.fromkeys(removed_conditions.values())}
-    patch = {key: _replacement_patch(live.get(key), value) for key, value in desired.items() if live.get(key) != value}
+    patch = {key: replacement_patch(live.get(key), value) for key, value in desired.items() if live.get(key) != value}
     if list(updated.values()) != list(stored.values()):
         # The Reason column of `kubectl get -o wide` shows the first False condition. `Ready` comes last so that the
         # column shows the cause, unless that cause is a pause.
@@ -109,11 +113,11 @@ def compute_status_patch(
     return patch or None
 
 
-def _replacement_patch(old: Any, new: Any) -> Any:
+def replacement_patch(old: Any, new: Any) -> Any:
     """Returns the merge patch that replaces the old value entirely, by setting each removed key of a map to null."""
     if isinstance(old, Mapping) and isinstance(new, Mapping):
         removed = {key: None for key in old if key not in new}
-        return removed | {key: _replacement_patch(old.get(key), value) for key, value in new.items()}
+        return removed | {key: replacement_patch(old.get(key), value) for key, value in new.items()}
     return new
 
 

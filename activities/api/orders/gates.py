@@ -3,6 +3,7 @@
 import shlex
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
+from datetime import datetime
 from enum import Enum
 from typing import Any
 
@@ -13,6 +14,7 @@ from activities.api.orders.identity import OrderRef
 from activities.api.orders.verdict import FROZEN_SECONDS, WAIT_SECONDS, Verdict
 from activities.api.planes.controlplane import ADMIN_CREDENTIAL_READY, DB_CREDENTIALS_READY, ControlPlane
 from activities.api.revoke.request import RevokeRequest
+from activities.api.text.times import rfc3339
 
 # -- settings ----------------------------------------------------------------------------------------------------------
 # Names settings for remedies, in each form in which the reader may have them: option, chart value and variable.
@@ -86,15 +88,39 @@ def check_cluster_name(order: OrderRef) -> GateFailure | None:
     )
 
 
-def access_revoked_failure(order: OrderRef, revoke_request: RevokeRequest) -> GateFailure:
-    """Returns the refusal for an order in a namespace whose access the platform team has revoked."""
-    return GateFailure(
-        reason=ACCESS_REVOKED,
-        message=f"The platform team has revoked the access of namespace {order.namespace!r} on {order.location}. No"
-        " data is deleted, and the order is not reconciled until the platform team runs"
-        f" `{revoke_request.undo_command}`.",
-        requeue_after=FROZEN_SECONDS,
-    )
+def check_not_revoked(
+    order: OrderRef, revoke_request: RevokeRequest | None, expired_at: datetime | None
+) -> GateFailure | None:
+    """Refuses an order in a namespace whose access the platform team has revoked, or whose end date has passed.
+
+    revoke_request  the namespace's closed request, if it has one
+    expired_at      the date in the namespace's entry, if that has passed
+    """
+    place = f"namespace {order.namespace!r} on {order.location}"
+    frozen = "No data is deleted, and the order is not reconciled until the platform team"
+    if revoke_request and not revoke_request.expired_at:
+        message = f"The platform team has revoked the access of {place}. {frozen} runs `{revoke_request.undo_command}`."
+    elif expired_at:
+        message = (
+            f"The access of {place} ended at {rfc3339(expired_at)}. {frozen} moves the namespace's expiresAt in"
+            " spec.namespaceAssignments to a future date."
+        )
+    elif revoke_request and revoke_request.expired_at:
+        message = (
+            f"The access of {place} ended at {rfc3339(revoke_request.expired_at)}. {frozen} sets a future expiresAt,"
+            f" or runs `{revoke_request.undo_command}`."
+        )
+    else:
+        return None
+    return GateFailure(reason=ACCESS_REVOKED, message=message, requeue_after=FROZEN_SECONDS)
+
+
+def describe_end_date(order: OrderRef, plane: ControlPlane | None, now: datetime) -> str:
+    """Returns the sentence with which a Ready order announces its namespace's end date, or an empty string."""
+    entry = plane.assignment(order.namespace, order.cluster) if plane else None
+    if entry is None or entry.expires_at is None or not entry.expires_soon(now):
+        return ""
+    return f"The namespace's access ends at {rfc3339(entry.expires_at)}, unless the platform team moves that date."
 
 
 ORDER_RETURNED = GateFailure(

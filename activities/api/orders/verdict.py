@@ -42,6 +42,7 @@ class Verdict(Model):
     type           the condition type
     requeue_after  seconds until the next poll at the earliest; None waits for a signal
     trouble        the step failed, so a reconciliation follows after `requeue_after` instead of a poll
+    needs_resync   the step has work at a manual resync, although its check has found none
     until          when the verdict expires without any event; the order is reconciled then
     """
 
@@ -51,6 +52,7 @@ class Verdict(Model):
     message: str
     requeue_after: float | None = Field(None, alias="again")
     trouble: bool = False
+    needs_resync: bool = Field(False, exclude_if=lambda needs: not needs)
     until: datetime | None = None
 
     @property

@@ -7,6 +7,7 @@ from typing import Any
 
 from pydantic import Field
 
+from activities.api.children.naming import keystone_name_key
 from activities.api.kubernetes.meta import Condition, Meta, Model, find_condition, is_condition_true
 from activities.api.planes import plane_spec
 from activities.api.planes.openbao import TENANT_STORE
@@ -32,6 +33,9 @@ MOST_NAMESPACES = 2000
 
 BUILT_IN_SERVICES = ("glance", "placement", "barbican", "neutron", "cinder", "nova")
 """The services whose user and project `service-<name>` the plane creates itself, enabled or not."""
+
+RESERVED_USERS = (*BUILT_IN_SERVICES, "neutron-nova", "hypervisor-operator")
+"""The names of the users that a plane creates itself."""
 
 PLANE_TYPES = frozenset({"identity", "compute", "image", "network", "placement", "block-storage", "key-manager"})
 """The service types that a plane registers itself, now or later."""
@@ -180,6 +184,10 @@ class ControlPlane(Model):
     @property
     def admin_user(self) -> str:
         return self.spec.korc.admin_credential.user_name or "admin"
+
+    def reserves_user(self, name: str) -> bool:
+        """True for the admin and the plane's own users, in any spelling that Keystone treats as equal."""
+        return keystone_name_key(name) in map(keystone_name_key, (self.admin_user, *RESERVED_USERS))
 
     @property
     def admin_domain(self) -> str:
@@ -341,10 +349,11 @@ def _parse_with_entries(raw: Mapping[str, Any], entries: Iterable[Mapping[str, A
     # CobaltCore's CRD drops the keys that it does not define, so a key that we do not know is from a newer CobaltCore.
     accepts_any_key = REFERENCE_FINALIZER in plane.metadata.finalizers
     registrations = plane_spec.parse_registrations(_stored_registrations(spec), accepts_any_key=accepts_any_key)
+    classes = plane_spec.parse_quota_classes(spec)
     lists = {
         "korc": plane.spec.korc.model_copy(update={"service_registrations": registrations}),
         "namespace_assignments": tuple(
-            plane_spec.parse_entry(entry, accepts_any_key=accepts_any_key) for entry in entries
+            plane_spec.parse_entry(entry, classes, accepts_any_key=accepts_any_key) for entry in entries
         ),
     }
     return plane.model_copy(update={"spec": plane.spec.model_copy(update=lists), "invalid": invalid})

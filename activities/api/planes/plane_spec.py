@@ -1,10 +1,12 @@
 """The subset of a ControlPlane's spec that orders read, and its parser."""
 
 from collections.abc import Iterator, Mapping
+from contextlib import suppress
 from copy import deepcopy
-from typing import Any, NamedTuple
+from datetime import UTC, datetime, timedelta
+from typing import Any, ClassVar, NamedTuple, Self
 
-from pydantic import ConfigDict, Field, ValidationError, model_validator
+from pydantic import AwareDatetime, ConfigDict, Field, ValidationError, model_validator
 from pydantic_core import ErrorDetails
 
 from activities.api.kubernetes.meta import Model
@@ -12,6 +14,8 @@ from activities.api.kubernetes.meta import Model
 # -- the spec ----------------------------------------------------------------------------------------------------------
 # The subset of a ControlPlane's spec that orders read. `controlplane` applies the defaults.
 
+NOTICE = timedelta(days=14)
+"""How long before a namespace's end date its orders, `doctor` and an alert name that date."""
 _MOST_KEYS_SHOWN = 5
 
 
@@ -190,18 +194,31 @@ class SecretStoreRef(Model):
     name: str = ""
 
 
-class Group(Model):
-    """Names a group in Keystone. An empty `domain_name` is the plane's domain."""
+class Subject(Model):
+    """Names an existing group or person in Keystone. An empty `domain_name` is the plane's domain."""
+
+    noun: ClassVar[str]
+    """The field of a KeystoneRoleAssignment that names it, which is also Keystone's term."""
 
     name: str
     domain_name: str = ""
 
     def __str__(self) -> str:
-        return f"group {self.name!r} of domain {self.domain_name!r}"
+        return f"{self.noun} {self.name!r} of domain {self.domain_name!r}"
 
-    def with_default(self, domain_name: str) -> Group:
-        """Returns the group with this domain filled in, unless it already names one."""
-        return Group(name=self.name, domain_name=self.domain_name or domain_name)
+    def with_default(self, domain_name: str) -> Self:
+        """Returns the subject with this domain filled in, unless it already names one."""
+        return type(self)(name=self.name, domain_name=self.domain_name or domain_name)
+
+
+class Group(Subject):
+    noun = "group"
+
+
+class Person(Subject):
+    """A user that no order has created."""
+
+    noun = "user"
 
 
 class AllowedProject(Model):
@@ -210,6 +227,7 @@ class AllowedProject(Model):
     name: str = ""
     domain_name: str = ""
     id: str = ""
+    adopt_roles: bool = Field(False, exclude_if=is_empty)
 
     def __str__(self) -> str:
         return f"project {self.name!r} of domain {self.domain_name!r}"
@@ -237,6 +255,10 @@ class Quotas(Model):
     def by_service(self) -> QuotaValues:
         """The limits of the services that have any."""
         return {service: limits for service, limits in self if limits}
+
+    def overridden_by(self, other: Quotas) -> Quotas:
+        """Returns these limits with those of `other`, key by key."""
+        return Quotas(**{service: limits | getattr(other, service) for service, limits in self})
 
 
 SERVICE_NAMES = {"compute": "Nova", "volume": "Cinder", "network": "Neutron"}
@@ -273,9 +295,13 @@ class AssignmentFields(Model):
     target_cluster_ref: ClusterRef = ClusterRef()
     allowed_roles: tuple[str, ...] = ()
     allowed_groups: tuple[Group, ...] = ()
+    allowed_user_domains: tuple[str, ...] = Field((), exclude_if=is_empty)
     allowed_projects: tuple[AllowedProject, ...] = ()
     allow_catalog_entries: bool = False
     retain_projects: bool = Field(False, exclude_if=is_empty)
+    project_tags: tuple[str, ...] = Field((), exclude_if=is_empty)
+    expires_at: AwareDatetime | None = Field(None, gt=datetime.fromtimestamp(0, UTC), exclude_if=lambda at: at is None)
+    quota_class: str = Field("", exclude_if=is_empty)
     quotas: Quotas = Field(Quotas(), exclude_if=is_empty)
     project_quotas: dict[str, Quotas] = Field(default_factory=dict, exclude_if=is_empty)
 
@@ -288,11 +314,13 @@ class NamespaceAssignment(AssignmentFields):
     unknown_keys    the path of each unknown key
     invalid         describes the first invalid value
     meant_clusters  the texts in those values that could name a cluster, as in `clusterRef: {name: edge}`
+    class_quotas    the limits of `quota_class`. None if that class does not exist, or the entry has none
     """
 
     unknown_keys: tuple[str, ...] = Field((), exclude_if=is_empty)
     invalid: str = Field("", exclude_if=is_empty)
     meant_clusters: tuple[str, ...] = Field((), exclude_if=is_empty)
+    class_quotas: Quotas | None = Field(None, exclude_if=lambda quotas: quotas is None)
 
     @property
     def mistake(self) -> str:
@@ -305,9 +333,26 @@ class NamespaceAssignment(AssignmentFields):
         return self.namespace, self.target_cluster_ref.name
 
     @property
+    def lacks_class(self) -> bool:
+        return bool(self.quota_class) and self.class_quotas is None
+
+    @property
+    def shared_quotas(self) -> Quotas:
+        """The limits of each project without an override: those of the class, overridden by `quotas`."""
+        return self.class_quotas.overridden_by(self.quotas) if self.class_quotas else self.quotas
+
+    @property
     def quota_services(self) -> set[str]:
         """The services for which any project of the namespace has a quota."""
-        return {service for quotas in (self.quotas, *self.project_quotas.values()) for service in quotas.by_service}
+        maps = (self.shared_quotas, *self.project_quotas.values())
+        return {service for quotas in maps for service in quotas.by_service}
+
+    def has_expired(self, now: datetime) -> bool:
+        return self.expires_at is not None and self.expires_at <= now
+
+    def expires_soon(self, now: datetime) -> bool:
+        """True during the `NOTICE` before the end date."""
+        return self.expires_at is not None and timedelta() < self.expires_at - now <= NOTICE
 
 
 class ControlPlaneSpec(Model):
@@ -329,7 +374,8 @@ class ControlPlaneSpec(Model):
 # new unknown keys in the lists of namespaces, but stored ones remain. So nothing here raises an error for a mistake:
 #
 # - An entry with an unknown key applies to the orders that it has provisioned, and to no new one.
-# - An entry with an invalid value grants nothing, but keeps its place, so that no prefix applies instead.
+# - An entry with an invalid value grants nothing, but keeps its place and its end date, so that no prefix applies
+# instead.
 # - Any other invalid value is left out, so that `revoke` and teardowns can use the rest.
 #
 # `activities.api.orders.gates` turns the recorded mistakes into the orders' conditions.
@@ -353,13 +399,28 @@ def parse_valid_values[Parsed: Model](model: type[Parsed], raw: Mapping[str, Any
                 raise
 
 
-def parse_entry(raw: Mapping[str, Any], *, accepts_any_key: bool = False) -> NamespaceAssignment:
-    """Parses an entry of `namespaceAssignments` that has a namespace, and records its mistakes."""
+def parse_quota_classes(spec: Mapping[str, Any]) -> dict[str, Quotas]:
+    """Parses `quotaClasses` of a plane's unparsed spec. A class with an invalid value counts as missing."""
+    stored = spec.get("quotaClasses")
+    classes = {}
+    for name, raw in stored.items() if isinstance(stored, dict) else ():
+        with suppress(ValidationError):
+            classes[name] = Quotas.model_validate(raw)
+    return classes
+
+
+def parse_entry(
+    raw: Mapping[str, Any], classes: Mapping[str, Quotas] | None = None, *, accepts_any_key: bool = False
+) -> NamespaceAssignment:
+    """Parses an entry of `namespaceAssignments` that has a namespace, and records its mistakes and its class."""
     try:
         fields = AssignmentFields.model_validate(raw, extra="ignore" if accepts_any_key else "forbid")
+        entry = NamespaceAssignment(**dict(fields))
     except ValidationError as error:
-        return _entry_with_mistakes(raw, error.errors())
-    return NamespaceAssignment(**dict(fields))
+        entry = _entry_with_mistakes(raw, error.errors())
+    if classes and entry.quota_class in classes:
+        return entry.model_copy(update={"class_quotas": classes[entry.quota_class]})
+    return entry
 
 
 def _entry_with_mistakes(raw: Mapping[str, Any], errors: list[ErrorDetails]) -> NamespaceAssignment:
@@ -379,6 +440,7 @@ def _entry_with_mistakes(raw: Mapping[str, Any], errors: list[ErrorDetails]) -> 
         target_cluster_ref=fields.target_cluster_ref,
         # If in doubt, retain, because a deleted project cannot be restored.
         retain_projects=fields.retain_projects or any(error["loc"] == ("retainProjects",) for error in invalid),
+        expires_at=fields.expires_at,
         invalid=_describe(invalid[0]),
         **mistakes,
     )

@@ -39,7 +39,9 @@ PROJECTS = "c5c3.io/lockout-projects"
 WHOLE_ORDER = "the order"
 """The `what` of an `AccessEntry` that is about a whole order, and not about one of its credentials."""
 
-_REQUESTED = {"plane_namespace", "namespace", "cluster", "order", "undo", "disable_projects", "since", "requested"}
+_REQUESTED = {
+    "plane_namespace", "namespace", "cluster", "order", "undo", "disable_projects", "since", "requested", "expired_at",
+}  # fmt: skip
 _LISTED = 200
 _LISTED_BYTES = 96 * 1024
 """The report shares the 256 KiB that an object's annotations may have with the worker's other records."""
@@ -131,6 +133,7 @@ class RevokeRequest(Model):
     disable_projects  the revoke request includes the projects that the orders have made; later requests keep that
     since             when `undo` last changed; a repeated command keeps it
     requested         when the command ran last
+    expired_at        the end date for which the watcher has made the request. None if a person has
     report            None until the worker has answered this request
     intact            `uid/generation` of each paused order that was fully provisioned before `revoke`
     unready           uid and reason of each order that lacked something before; None until they are recorded
@@ -147,6 +150,7 @@ class RevokeRequest(Model):
     disable_projects: bool = False
     since: AwareDatetime
     requested: AwareDatetime
+    expired_at: AwareDatetime | None = Field(None, exclude_if=lambda date: date is None)
     uid: str = ""
     resource_version: str = ""
     report: RevokeReport | None = None

@@ -302,6 +302,7 @@ DNS_LABEL = Text(63, _LABEL, "consist of lowercase letters, digits and inner hyp
 OBJECT_NAME = Text(253, _SUBDOMAIN, "be the name of a Kubernetes object")
 KEYSTONE_NAME = Text(255, "[^,]+", "not contain a comma")
 TRIMMED_NAME = Text(64, f"{_NO_SPACE}(.*{_NO_SPACE})?", "be one line without spaces at its ends")
+PERSON_NAME = Text(255, f"{_NO_SPACE}(.*{_NO_SPACE})?", "be one line without spaces at its ends")
 DELETION_POLICY = one_of("Retain", "Delete")
 
 NO_PLANE = {"name": ""}

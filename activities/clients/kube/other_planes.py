@@ -1,6 +1,6 @@
 """Reads the children and claims of all planes' orders, because several planes may share one Keystone."""
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from contextlib import aclosing
 
 from activities.api.kubernetes.kinds import CONTROL_PLANE, Kind
@@ -14,6 +14,7 @@ async def list_in_plane_namespaces(
     *,
     labels: Mapping[str, str | None] | None = None,
     name: str | None = None,
+    matches: Callable[[Object], bool] | None = None,
 ) -> list[Object]:
     """Lists the matching objects in the namespace of the order's plane, and in every other that has a ControlPlane.
 
@@ -24,7 +25,7 @@ async def list_in_plane_namespaces(
     # Filter each page, so that a tenant's objects cannot make the list too large.
     async with aclosing(management.pages(kind, labels=labels, name=name)) as pages:
         async for page in pages:
-            for raw in page["items"]:
+            for raw in filter(matches, page["items"]):
                 namespace = raw["metadata"]["namespace"]
                 if namespace != own_namespace and trusted is None:
                     planes = await management.list(CONTROL_PLANE, metadata_only=True)

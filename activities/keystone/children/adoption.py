@@ -46,7 +46,7 @@ ADOPTS = "c5c3.io/adopts"
 """Annotation of a Service: the order's `adopt`. A removal needs it after the block has left the spec."""
 
 _TAG = "c5c3-order-"
-_MOST_TAGS = 80
+MOST_TAGS = 80
 """The limit of Keystone and of K-ORC for the tags of a project."""
 _LONGEST_USER_DESCRIPTION = 255
 """The limit in the spec of K-ORC's User. Its status can report a longer description."""
@@ -95,7 +95,8 @@ def next_manifest(desired: Mapping[str, Any], live: Child | None, marker: str, *
 
     if desired["kind"] == KORC_PROJECT:
         # A project needs no temporary name, because the order's tag keeps K-ORC from adopting someone else's project.
-        if tags := _project_tags(live, marker):
+        first_tags = [order_tag(marker), *resource.pop("tags", ())]
+        if tags := first_tags if live is None else declared_resource(live).get("tags"):
             resource["tags"] = tags
     elif adopt or _may_have_real_name(live):
         # Use the real name, and record the Keystone ID so that we can detect if K-ORC later adopts a different
@@ -111,13 +112,6 @@ def next_manifest(desired: Mapping[str, Any], live: Child | None, marker: str, *
     if annotations:
         meta = {**meta, "annotations": {**meta.get("annotations", {}), **annotations}}
     return {**desired, "metadata": meta, "spec": {**desired["spec"], "resource": resource}}
-
-
-def _project_tags(live: Child | None, marker: str) -> list[str]:
-    """Returns the order's tag for a new Project, and the present tags for an existing one."""
-    if live is None:
-        return [order_tag(marker)]
-    return declared_resource(live).get("tags") or []
 
 
 def order_tag(marker: str) -> str:
@@ -151,7 +145,7 @@ def _manual_project_changes(project: Child, probe: Child) -> dict[str, Any]:
     change: dict[str, Any] = {}
 
     tags = set(found.get("tags") or ())
-    if len(tags | order_tags(project)) <= _MOST_TAGS:
+    if len(tags | order_tags(project)) <= MOST_TAGS:
         tags |= order_tags(project)
     if tags != set(declared.get("tags") or ()):
         change["tags"] = sorted(tags) or None

@@ -18,7 +18,6 @@ from activities.api.children.state import (
 from activities.api.children.waking import WAKE_UPS, wake, wake_if_due
 from activities.api.kubernetes.kinds import (
     KORC_APPLICATION_CREDENTIAL,
-    KORC_KEYSTONE_GROUP,
     KORC_PROJECT,
     KORC_ROLE,
     KORC_ROLE_ASSIGNMENT,
@@ -436,7 +435,7 @@ def _refers_to(spec: Mapping[str, Any], target: Child) -> bool:
 def _blocking_dependents(child: Child, marks: OwnershipMarks, observed: Observed) -> list[Child]:
     """Returns the order's children that must be deleted before K-ORC can finish deleting this one."""
     is_import = child.spec.get("managementPolicy") != "managed"
-    if is_import and child.kind not in (KORC_ROLE, KORC_KEYSTONE_GROUP):
+    if is_import and child.kind != KORC_ROLE and not korc.is_subject(child):
         # Keep the dependents of this import. They could be Keystone users, which must not be deleted just to recreate
         # an import.
         return []

@@ -18,7 +18,6 @@ from activities.api.children.removal import ControllerPolicy, PendingRemovalWork
 from activities.api.children.state import ChildState, Phase
 from activities.api.kubernetes.kinds import (
     KORC_APPLICATION_CREDENTIAL,
-    KORC_KEYSTONE_GROUP,
     KORC_PROJECT,
     KORC_SERVICE,
     KORC_USER,
@@ -191,7 +190,7 @@ def _needed_for_deletions(scope: RemovalScope, revocations: Sequence[revocation.
             # Keep this child for now, because K-ORC authenticates as the user to delete the user's application
             # credentials.
             needs.add(child.metadata.name)
-        if child.kind == KORC_KEYSTONE_GROUP and not child.deleting:
+        if korc.is_subject(child) and not child.deleting:
             needs.add(revocation.domain_of(child))
         if child.kind == KORC_SERVICE and needs_endpoint_probe(child):
             needs |= probes_of(child)
@@ -319,13 +318,15 @@ def _unfinished_revocations(scope: RemovalScope) -> list[revocation.Revocation]:
 
 
 def _is_user_kept(references: Mapping[str, str], scope: RemovalScope) -> bool:
-    """True if the user in `references["userRef"]` survives this removal. It is also True for a group.
+    """True if the user in `references["userRef"]` survives this removal. A group or person always does.
 
     If the user is deleted, Keystone removes its role assignments and credentials by itself, so they need no revocation.
     """
     name = references.get("userRef", "")
-    if not name or name.startswith(scope.marks.prefix):
-        return not name or scope.should_keep(name)
+    if not name or korc.names_person(references):
+        return True
+    if name.startswith(scope.marks.prefix):
+        return scope.should_keep(name)
     # Another order confirms the deletion of its user, once it has recorded the ID and deleted the child.
     observed, namespace = scope.observed, scope.children[0].metadata.namespace
     body = reference(KORC_USER, namespace, name)

@@ -46,8 +46,8 @@ ON_PROJECT = "c5c3.io/revokes-on-project"
 
 On a RoleAssignment, it overrides the project that K-ORC reports.
 """
-OF_GROUP = "c5c3.io/revokes-of-group"
-"""Annotation of that probe: the id of the group, if the role is a group's."""
+OF_SUBJECT = "c5c3.io/revokes-of-group"
+"""Annotation of that probe: the id of the group or person, if the role is theirs."""
 
 SUBSTITUTES = {
     "roleRef": (KORC_ROLE, "-role-probe"),
@@ -121,8 +121,9 @@ def decide_revocation(child: Child, marks: OwnershipMarks, observed: Observed) -
     project_id = project_id or child.status.resource.get("projectID")
     if child.kind == KORC_ROLE_ASSIGNMENT and is_on_other_project and project_id:
         probe["metadata"]["annotations"][ON_PROJECT] = project_id
-    if group_id := recorded.get(OF_GROUP) or child.status.resource.get("groupID"):
-        probe["metadata"]["annotations"][OF_GROUP] = group_id
+    id_field = "userID" if korc.names_person(filter_) else "groupID"
+    if subject_id := recorded.get(OF_SUBJECT) or child.status.resource.get(id_field):
+        probe["metadata"]["annotations"][OF_SUBJECT] = subject_id
 
     # Reuse the ID in an existing probe, because K-ORC clears the child's status after a failed reconciliation. If no ID
     # is known, the probe finds nothing and only tracks the revocation.
@@ -131,18 +132,19 @@ def decide_revocation(child: Child, marks: OwnershipMarks, observed: Observed) -
 
 
 def probes_of(child: Child) -> set[str]:
-    """Returns the names of the children that revoking this child needs: its probe, and its role and group imports."""
+    """Returns the names of the children that revoking this child needs: its probe, and its own imports."""
     return {child.metadata.name + PROBE} | _import_names(korc.declared_resource(child))
 
 
 def _import_names(references: Body) -> set[str]:
     """Returns the names of the order's own imports that an assignment refers to."""
-    return {references[field] for field in ("roleRef", "groupRef") if field in references}
+    fields = ("roleRef", "userRef" if korc.names_person(references) else "groupRef")
+    return {references[field] for field in fields if field in references}
 
 
-def domain_of(group: Child) -> str:
-    """Returns the name of the Domain that K-ORC needs to resolve this import of a group."""
-    return str(korc.import_filter(group).get("domainRef", ""))
+def domain_of(subject: Child) -> str:
+    """Returns the name of the Domain that K-ORC needs to resolve this import of a group or person."""
+    return str(korc.import_filter(subject).get("domainRef", ""))
 
 
 @dataclass(frozen=True)
@@ -212,7 +214,7 @@ def imported_id(probe: Child | None) -> str:
 # The lookup and the adopter with which `confirmation` makes sure that a role assignment or credential is gone.
 #
 # A project may outlive its K-ORC object, because it is retained or was only imported. So if the probe for a role cannot
-# use that object, the revocation imports the project by its id. It does the same for the role or the group if the
+# use that object, the revocation imports the project by its id. It does the same for the role, group or person if the
 # order's import of it has been deleted, which K-ORC does not delay for a probe. K-ORC cannot import an LDAP group by
 # its id, so the missing import of such a group counts as the end of the access.
 #
@@ -288,7 +290,8 @@ def _project_import(revocation: Revocation, login: Body, observed: Observed) -> 
 def substitute_imports(revocation: Revocation, login: Body, observed: Observed) -> dict[str, dict[str, Any]]:
     """Returns an import by id for each role, group or user whose object is unusable, by the field of the filter."""
     meta = revocation.probe.metadata
-    recorded_ids = {"roleRef": imported_id(revocation.probe), "groupRef": meta.annotations.get(OF_GROUP, "")}
+    subject_id = meta.annotations.get(OF_SUBJECT, "")
+    recorded_ids = {"roleRef": imported_id(revocation.probe), "groupRef": subject_id, "userRef": subject_id}
     imports = {}
     for field, (kind, suffix) in SUBSTITUTES.items():
         if field not in revocation.filter:
@@ -343,8 +346,8 @@ def _will_not_resolve(child: Child) -> bool:
 
 
 def _lacks_domain(child: Child, observed: Observed) -> bool:
-    """True for the import of a group that cannot resolve, because its domain is missing."""
-    if child.kind != KORC_KEYSTONE_GROUP or child.status.id or imported_id(child):
+    """True for the import of a group or person that cannot resolve, because its domain is missing."""
+    if not korc.is_subject(child) or child.status.id or imported_id(child):
         return False
     domain = observed.children.get(ObjectKey(KORC_DOMAIN, child.metadata.namespace, domain_of(child)))
     return domain is None or _will_not_resolve(domain)

@@ -23,7 +23,6 @@ from datetime import datetime
 from enum import Enum
 from typing import Any, Self
 
-from activities.keystone.deletion.revocation import revocations
 from activities.api.children.manifests import read_requested_generation, read_revoked_generation
 from activities.api.children.model import Child
 from activities.api.children.naming import keystone_name_key
@@ -36,6 +35,7 @@ from activities.delivery.overlap import CREDENTIAL, RESTORED, VALUE, Overlapping
 from activities.keystone import korc
 from activities.keystone.children.lifecycle import managed_manifest
 from activities.keystone.deletion.choice_of_login import LOGIN
+from activities.keystone.deletion.revocation import revocations
 from activities.keystone.logins.clouds import CREDENTIAL_ID
 from activities.keystone.logins.restriction import RESTRICTION, Restriction, RestrictionImports, referenced_imports
 from activities.keystone.lookups import findings

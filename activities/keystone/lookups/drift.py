@@ -495,10 +495,10 @@ class DriftCheck:
         if child.kind == kinds.KORC_APPLICATION_CREDENTIAL:
             return child.status.id == application_credential_of(self.request.inputs.order.status).id
         if child.kind == kinds.KORC_DOMAIN:
-            # Inspect a domain only for an existing project or a group, because the ControlPlane allows those by their
-            # domain's name.
+            # Inspect a domain only for an existing project, a group or a person, because the ControlPlane allows those
+            # by their domain's name.
             spec = self.request.inputs.order.spec
-            return bool(spec.get("existing") or spec.get("group"))
+            return bool(spec.get("existing") or spec.get("group") or spec.get("user"))
         if child.kind == kinds.KORC_ENDPOINT:
             # Skip a detached Endpoint, because a newer child now manages its Keystone endpoint.
             return not adoption.keeps_resource_on_delete(child)

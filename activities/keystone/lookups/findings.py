@@ -86,8 +86,11 @@ _COMPARED = {
     KORC_ENDPOINT: ("interface", "url", "serviceID"),
 }
 """The fields that are checked for drift. Role assignments and credentials are only checked for existence."""
-_ONLY_NAMED = (KORC_KEYSTONE_GROUP, KORC_ROLE)
-"""The kinds that cannot be disabled. Orders find them by name, ignoring case."""
+
+
+def _is_only_named(child: Child) -> bool:
+    """True for a role, group or person. Orders find them by name, ignoring case, and not whether they are enabled."""
+    return child.kind == KORC_ROLE or korc.is_subject(child)
 
 
 class RecordedFinding(Model):
@@ -186,7 +189,7 @@ def compare(child: Child, probe: Child, region: str, now: datetime) -> RecordedF
         actual_value = str(actual.get(field) or "")
         if field in actual and not _is_same(child, actual_value, value):
             changed[field] = actual_value
-    disabled = child.kind not in _ONLY_NAMED and actual.get("enabled") is not True
+    disabled = not _is_only_named(child) and actual.get("enabled") is not True
     if not changed and not disabled:
         return None
     return RecordedFinding(
@@ -195,7 +198,7 @@ def compare(child: Child, probe: Child, region: str, now: datetime) -> RecordedF
 
 
 def _is_same(child: Child, actual: str, wanted: str) -> bool:
-    if child.kind in _ONLY_NAMED:
+    if _is_only_named(child):
         return actual.strip().lower() == wanted.strip().lower()
     return actual.strip() == wanted.strip()
 
@@ -293,7 +296,7 @@ def _describe_missing(
     deleted = f"{_describe_resource(child)} was deleted in Keystone."
     if child.kind == kinds.KORC_ENDPOINT:
         return f"{deleted} The order recreates it after the platform team has run `{command_to_recreate(child)}`."
-    if child.kind in (kinds.KORC_ROLE, kinds.KORC_KEYSTONE_GROUP):
+    if _is_only_named(child):
         is_service = inputs.ref.kind == kinds.KEYSTONE_SERVICE.kind
         removal = "remove it from `spec.account.roles`" if is_service else "delete this order"
         return (

@@ -24,7 +24,7 @@ from activities.keystone.children.lifecycle import (
 )
 from activities.keystone.deletion import retention
 from activities.keystone.lookups import collisions, findings
-from activities.kinds.keystoneproject import manifests, reasons
+from activities.kinds.keystoneproject import manifests, reasons, tags
 
 # -- condition ---------------------------------------------------------------------------------------------------------
 # Turns the state of a KeystoneProject's child into the order's False condition.
@@ -284,6 +284,7 @@ _RETAINS = {"Retain": True, "Delete": False}
 def decide(order: OrderRef, spec: KeystoneProjectSpec, plane: ControlPlane, observed: Observed) -> Decision:
     """Returns the order's condition, status and next writes."""
     children = ChildManifests(manifests.marks(order), plane)
+    observed = tags.without_pending_update(children, observed)
     live = manifests.live_project(children, observed)
     retained = retention.is_retained_by_assignment(order, plane, live)
     if retained:
@@ -321,6 +322,8 @@ def _decide(
     if live is not None and projects.is_import(live):
         return Decision(verdict=_imported_verdict(live))
 
+    if live is None:
+        resource = replace(resource, child=tags.with_first_tags(resource.child, order, plane))
     state = provisioning.decide_managed_resource(order, resource, observed)
     if live is None:
         return blocked_project_decision(plane, state)

@@ -7,7 +7,7 @@ from activities.api.orders.declaration import ConditionType, Identity, OnRequest
 from activities.api.orders.gates import AwaitedDependency
 from activities.api.specs.keystoneproject import KeystoneProjectSpec, KeystoneProjectStatus
 from activities.keystone.declared import DISABLE_PROJECT, FOR_RESOURCES, keystone_inspection
-from activities.keystone.projects import requested_quotas
+from activities.keystone.projects import requests_quotas
 from activities.kinds.keystoneproject import manifests, quotas, reasons, removal
 
 PROJECT_READY = ConditionType(
@@ -18,7 +18,7 @@ QUOTAS_READY = ConditionType(
     metric="KeystoneProjectQuotas",
     error=reasons.QUOTAS_ERROR,
     is_read_at_resync=True,
-    on_request=OnRequest(requested_quotas, quotas.WAITING, quotas.FIELD),
+    on_request=OnRequest(requests_quotas, quotas.WAITING, quotas.FIELD),
 )
 
 KIND = OrderKind(

@@ -16,6 +16,7 @@ from activities.api.specs.keystoneproject import KeystoneProjectSpec, KeystonePr
 from activities.api.steps.decision import Body, Observed
 from activities.api.steps.payloads import ObservedOrder
 from activities.keystone import projects
+from activities.keystone.children import adoption, ids
 from activities.keystone.children.lifecycle import import_manifest, managed_manifest
 from activities.keystone.lookups.existence import with_import_spec
 
@@ -29,6 +30,16 @@ DOMAIN = "domain"
 def live_project(children: ChildManifests, observed: Observed) -> Child | None:
     """Returns the order's K-ORC Project, managed or imported. A KeystoneRoleAssignment names it as its projectRef."""
     return children.find_owned(KORC_PROJECT, PROJECT, observed)
+
+
+def confirmed_project(children: ChildManifests, observed: Observed) -> Child | None:
+    """Returns the order's K-ORC Project, if its ID is known to be that of the order's project."""
+    live = live_project(children, observed)
+    if live is None or live.deleting or not live.status.id:
+        return None
+    # The order's spec and status prove nothing, because its tenant may have written both.
+    own_id = ids.recorded_id(live) or (live.status.id if projects.is_import(live) or adoption.order_tags(live) else "")
+    return live if own_id == live.status.id else None
 
 
 def project(children: ChildManifests, name: str, description: str = "") -> Body:

@@ -22,12 +22,13 @@ from activities.api.children.model import Child
 from activities.api.kubernetes.meta import Model
 from activities.api.orders.identity import OrderRef
 from activities.api.orders.verdict import REFRESH_SECONDS, Verdict, not_ready
+from activities.api.planes.controlplane import ControlPlane
 from activities.api.planes.plane_spec import SERVICE_NAMES, QuotaUsage, QuotaValues, describe_quotas
 from activities.api.steps.decision import Decision, Observed, Write, patch, reference_to
 from activities.api.steps.payloads import StepInput
 from activities.api.steps.poll_intervals import FIRST_PAUSE
 from activities.keystone import projects
-from activities.keystone.children import adoption, ids
+from activities.keystone.children import adoption
 from activities.kinds.keystoneproject import manifests, reasons
 
 RECORD = "c5c3.io/quotas"
@@ -102,6 +103,14 @@ class _Problem(NamedTuple):
     message: str
 
 
+def missing_class(plane: ControlPlane, name: str) -> Verdict:
+    message = (
+        f"The namespace assignment has quotaClass {name!r}, but ControlPlane {plane.key} has no valid class of that"
+        " name in spec.quotaClasses. The project keeps its current limits until the platform team corrects that."
+    )
+    return not_ready(reasons.QUOTAS_READY, reasons.CLASS_NOT_FOUND, message, REFRESH_SECONDS)
+
+
 def desired_quotas(ref: OrderRef, children: ChildManifests, project: Child) -> QuotaValues:
     """Returns the quotas that the order's namespace assignment has for the project of this child."""
     entry = children.plane.assignment(ref.namespace, ref.cluster)
@@ -113,12 +122,8 @@ def desired_quotas(ref: OrderRef, children: ChildManifests, project: Child) -> Q
 
 def provisioned_project(inputs: StepInput, children: ChildManifests, observed: Observed) -> Child | None:
     """Returns the order's K-ORC Project, if it has quotas, and its ID is known to be that of the order's project."""
-    live = manifests.live_project(children, observed)
-    if live is None or live.deleting or not live.status.id or not desired_quotas(inputs.ref, children, live):
-        return None
-    # The order's spec and status prove nothing, because its tenant may have written both.
-    own_id = ids.recorded_id(live) or (live.status.id if projects.is_import(live) or adoption.order_tags(live) else "")
-    return live if own_id == live.status.id else None
+    live = manifests.confirmed_project(children, observed)
+    return live if live is not None and desired_quotas(inputs.ref, children, live) else None
 
 
 def decide_without_quotas(ref: OrderRef, children: ChildManifests, verdict: Verdict, observed: Observed) -> Decision:

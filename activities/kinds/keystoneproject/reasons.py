@@ -14,6 +14,7 @@ FAILED = "ProjectFailed"
 ERROR = "ProjectError"
 
 QUOTAS_SET = "QuotasSet"
+CLASS_NOT_FOUND = "QuotaClassNotFound"
 ENDPOINT_MISSING = "QuotaEndpointMissing"
 QUOTAS_REFUSED = "QuotasRefused"
 QUOTAS_IGNORED = "QuotasIgnored"

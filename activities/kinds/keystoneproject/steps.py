@@ -11,6 +11,7 @@ from functools import partial
 from activities.api.children.model import Child
 from activities.api.children.naming import CLAIMS
 from activities.api.kubernetes.kinds import CONTROL_PLANE, KORC_DOMAIN, KORC_PROJECT
+from activities.api.orders.verdict import WAIT_SECONDS
 from activities.api.planes.controlplane import parse_plane_for_namespace
 from activities.api.specs.keystoneproject import KeystoneProjectSpec
 from activities.api.steps.concurrency import run_concurrently
@@ -24,7 +25,7 @@ from activities.engine.projection import Projection
 from activities.engine.steps import platform_step, step
 from activities.keystone import projects
 from activities.keystone.steps.projects import OPENSTACK_SECONDS, read_admin_credential, read_quotas, record_retention
-from activities.kinds.keystoneproject import kind, manifests, quotas
+from activities.kinds.keystoneproject import kind, manifests, quotas, tags
 from activities.kinds.keystoneproject.decide import decide
 
 _log = logging.getLogger(__name__)
@@ -48,7 +49,22 @@ async def provision_project(ctx: StepContext) -> Decision:
         cleanup = await projection.drive(
             partial(quotas.decide_without_quotas, ctx.inputs.ref, ctx.children, decision.verdict)
         )
-        return replace(decision, writes=decision.writes + cleanup.writes)
+        return await _with_tags(replace(decision, writes=decision.writes + cleanup.writes), ctx, projection)
+
+
+async def _with_tags(decision: Decision, ctx: StepContext, projection: Projection) -> Decision:
+    """Updates the project's tags if that is due, and adds what is left of that work to the decision."""
+    tagging = tags.Tagging(ctx.inputs, ctx.children)
+    verdict, writes = decision.verdict, decision.writes
+    if tagging.has_work(projection.observed):
+        await projection.get(tagging.probe_reference)
+        tagged = await projection.drive(tagging.decide)
+        writes += tagged.writes
+        if tagged.linger and verdict.requeue_after is None:
+            # The watcher does not signal a Ready order for a probe's result.
+            verdict = verdict.model_copy(update={"requeue_after": WAIT_SECONDS})
+    verdict = verdict.model_copy(update={"needs_resync": tagging.needs_resync(projection.observed)})
+    return replace(decision, verdict=verdict, writes=writes)
 
 
 async def _prepare_import(ctx: StepContext, projection: Projection) -> None:
@@ -64,6 +80,9 @@ async def _prepare_import(ctx: StepContext, projection: Projection) -> None:
 @step(kind.KIND, kind.QUOTAS_READY, "set quotas for {order}")
 async def set_quotas(ctx: StepContext) -> Decision:
     """Sends the quotas that no service has confirmed yet, and records the confirmed ones on the K-ORC Project."""
+    entry = ctx.plane.assignment(ctx.inputs.ref.namespace, ctx.inputs.ref.cluster)
+    if entry is not None and entry.lacks_class:
+        return Decision(verdict=quotas.missing_class(ctx.plane, entry.quota_class))
     async with await ctx.projection() as projection:
         await projection.get(ctx.children.child(KORC_PROJECT, manifests.PROJECT))
         project = quotas.provisioned_project(ctx.inputs, ctx.children, projection.observed)
@@ -112,15 +131,24 @@ async def _read_sharers(ctx: StepContext, project: Child, project_id: str) -> li
 
 def _has_platform_rules(inputs: StepInput) -> bool:
     entry = inputs.admitted_plane.assignment(inputs.ref.namespace, inputs.ref.cluster)
-    return entry is not None and (entry.retain_projects or bool(entry.quota_services))
+    if entry is None:
+        return False
+    # A paused order's project may have tags that the entry no longer lists.
+    has_tags = entry.project_tags or (inputs.order.paused and inputs.order.finalized)
+    return bool(entry.retain_projects or entry.quota_services or entry.quota_class or has_tags)
 
 
 @platform_step(kind.KIND, kind.QUOTAS_READY, "apply the assignment to {order}", applies=_has_platform_rules)
 async def apply_project_rules(ctx: StepContext) -> Decision:
-    """Records `retainProjects` and sets the quotas, for an order whose own steps do not get that far."""
+    """Records `retainProjects`, and sets the quotas and tags, for an order whose own steps do not get that far."""
     decision = await record_retention(ctx, quotas.WAITING)
     # Do not log in with an admin credential that is not ready, because Keystone could lock the admin out.
-    return decision if kind.KIND.check_gates(ctx.plane) else await set_quotas(ctx)
+    if kind.KIND.check_gates(ctx.plane):
+        return decision
+    decision = await set_quotas(ctx)
+    async with await ctx.projection() as projection:
+        await projection.get(ctx.children.child(KORC_PROJECT, manifests.PROJECT))
+        return await _with_tags(decision, ctx, projection)
 
 
 async def _send_quotas(

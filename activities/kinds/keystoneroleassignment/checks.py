@@ -7,11 +7,12 @@ from activities.api.children.manifests import ChildManifests
 from activities.api.children.model import Child
 from activities.api.children.naming import keystone_name_key, order_from_labels
 from activities.api.children.state import ChildState, Phase
-from activities.api.kubernetes.kinds import KORC_DOMAIN, KORC_KEYSTONE_GROUP, KORC_ROLE, KORC_ROLE_ASSIGNMENT, Kind
+from activities.api.kubernetes.kinds import KORC_DOMAIN, KORC_ROLE, KORC_ROLE_ASSIGNMENT, Kind
 from activities.api.orders.identity import OrderRef
 from activities.api.orders.references import Spec, name_at, referenced_orders
 from activities.api.orders.verdict import REFRESH_SECONDS, Verdict, not_ready
 from activities.api.planes.controlplane import ControlPlane
+from activities.api.planes.plane_spec import Person, Subject
 from activities.api.specs.keystoneroleassignment import KeystoneRoleAssignmentSpec
 from activities.api.steps.decision import Body, Observed, WriteOperation, write
 from activities.api.steps.payloads import StepInput
@@ -22,8 +23,8 @@ from activities.keystone.children.lifecycle import import_manifest
 from activities.keystone.lookups import collisions, existence
 from activities.keystone.lookups.existence import Lookup, LookupPending, ResourceFound, ResourceGone, look_up
 from activities.keystone.messages import Edits, describe_edits, differences
-from activities.kinds.keystoneroleassignment import claim, reasons
-from activities.kinds.keystoneroleassignment.group import group_key, group_of
+from activities.kinds.keystoneroleassignment import claim, manifests, reasons
+from activities.kinds.keystoneroleassignment.subject import subject_key, subject_of
 
 # -- refusals ----------------------------------------------------------------------------------------------------------
 # Refuses a KeystoneRoleAssignment before any child is read. A refusal leaves an existing assignment in place.
@@ -33,9 +34,14 @@ LONGEST_ROLE = 64
 References = Mapping[str, Sequence[Body]]
 
 
-def check_role_and_group_allowed(inputs: StepInput) -> Verdict | None:
-    """Refuses a role or a group that the plane does not allow for the order's namespace."""
-    return _role_not_allowed(inputs) or _group_not_allowed(inputs)
+def check_role_and_subject_allowed(inputs: StepInput) -> Verdict | None:
+    """Refuses a role, group or person that the plane does not allow for the order's namespace."""
+    if refused := _role_not_allowed(inputs):
+        return refused
+    subject = subject_of(inputs.order.spec, inputs.admitted_plane)
+    if subject is None:
+        return None
+    return _person_not_allowed(inputs, subject) if isinstance(subject, Person) else _group_not_allowed(inputs, subject)
 
 
 def _role_not_allowed(inputs: StepInput) -> Verdict | None:
@@ -57,29 +63,57 @@ def _role_not_allowed(inputs: StepInput) -> Verdict | None:
     )
 
 
-def _group_not_allowed(inputs: StepInput) -> Verdict | None:
+def _group_not_allowed(inputs: StepInput, group: Subject) -> Verdict | None:
     """Refuses a group that is not, with this exact name and domain, in `allowedGroups` of the namespace's entry."""
     ref = inputs.ref
     plane = inputs.admitted_plane
-    group = group_of(inputs.order.spec, plane)
     entry = plane.assignment(ref.namespace, ref.cluster)
     allowed = [listed.with_default(plane.admin_domain) for listed in entry.allowed_groups] if entry else []
-    if group is None or group in allowed:
+    if group in allowed:
         return None
     message = (
         f'ControlPlane {plane.key} does not allow the {group} for namespace "{ref.namespace}" on {ref.location}. The'
         " order is frozen until the group is added to the namespace's allowedGroups in spec.namespaceAssignments."
     )
+    if namesake := next((each for each in allowed if each.name == group.name), None):
+        message += (
+            " If you mean the allowed group of that name, delete this order, and create it again with"
+            f" spec.group.domainName: {namesake.domain_name!r}."
+        )
     if allowed:
         message += f" Allowed: {', '.join(map(str, allowed))}."
     else:
-        # We cannot tell whether the field was never set or was pruned, because the worker has no permission to read
-        # CRDs.
-        message += (
-            " No group is allowed yet, so ask the platform team. They cannot allow one if they run CobaltCore,"
-            " because CobaltCore's ControlPlane CRD drops that field."
-        )
+        message += " No group is allowed yet, so ask the platform team."
     return rejection_verdict(reasons.GROUP_NOT_ALLOWED, message)
+
+
+def _person_not_allowed(inputs: StepInput, person: Person) -> Verdict | None:
+    """Refuses a person whose domain is not in `allowedUserDomains`, and the names of the plane's own users."""
+    ref = inputs.ref
+    plane = inputs.admitted_plane
+    entry = plane.assignment(ref.namespace, ref.cluster)
+    allowed = entry.allowed_user_domains if entry else ()
+    if person.domain_name not in allowed:
+        message = (
+            f"ControlPlane {plane.key} does not allow users of domain {person.domain_name!r} for namespace"
+            f' "{ref.namespace}" on {ref.location}. The order is frozen until the domain is added to the namespace\'s'
+            f" allowedUserDomains in spec.namespaceAssignments. Allowed: {', '.join(map(repr, allowed)) or 'none'}."
+        )
+        return rejection_verdict(reasons.USER_NOT_ALLOWED, message)
+    if "," in person.name:
+        return rejection_verdict(reasons.ERROR, "K-ORC cannot search for a name with a comma. Use a group instead.")
+    if plane.reserves_user(person.name) or keystone_name_key(person.name).startswith(adoption.INTERIM):
+        return not_a_person(person)
+    return None
+
+
+def not_a_person(person: Subject) -> Verdict:
+    """Refuses a user that is not a person's, because a role that a stranger adds would change its credentials."""
+    message = (
+        f"The {person} is reserved, or is managed by a ControlPlane or an order, so spec.user cannot name it. Delete"
+        " this order. To give a role to a KeystoneUser of this namespace, use spec.userRef."
+    )
+    return rejection_verdict(reasons.USER_NOT_ALLOWED, message)
 
 
 def check_order(inputs: StepInput, references: References) -> Verdict | None:
@@ -103,7 +137,8 @@ def rejection_verdict(reason: str, message: str) -> Verdict:
 # Applies the rules for a role on an existing project, which no order has made.
 #
 # Such a project needs the plane's consent, and its team's group often has the ordered role already. K-ORC would adopt
-# that grant and revoke it with the order. So a group's grant is looked up before the order claims it.
+# that grant and revoke it with the order. So a group's grant is looked up before the order claims it, unless the entry
+# has `adoptRoles`. A person's grant is looked up on any project.
 
 _PROBE = f"assignment-existing{existence.BY_FILTER}"
 _PROOF = f"assignment-existing{existence.PROOF_AFTER}"
@@ -128,6 +163,16 @@ def check_project_allowed(order: OrderRef, plane: ControlPlane, project: Child |
     return not_ready(reasons.ASSIGNMENT_READY, reasons.PROJECT_NOT_ALLOWED, message, REFRESH_SECONDS)
 
 
+def may_adopt(order: OrderRef, plane: ControlPlane, subject: Subject | None, project: Child | None) -> bool:
+    """True if the order may take over a role that its user, group or person already has on the project."""
+    if isinstance(subject, Person):
+        return False
+    if subject is None or project is None or not projects.is_import(project):
+        return True
+    entry = plane.assignment(order.namespace, order.cluster)
+    return any(each.adopt_roles and each.id == project.status.id for each in (entry.allowed_projects if entry else ()))
+
+
 def check_not_already_granted(
     assignment: Body, description: str, children: ChildManifests, observed: Observed
 ) -> ChildState:
@@ -144,7 +189,9 @@ def check_not_already_granted(
             return asking.state()
         case ResourceFound(live):
             repeat = collisions.delete_stale_probe(probe, live, observed)
-            return ChildState(phase=Phase.COLLISION, message=_describe_collision(description), writes=repeat)
+            return ChildState(
+                phase=Phase.COLLISION, message=_describe_collision(assignment, description), writes=repeat
+            )
         case ResourceGone(proved) if korc.age(proved, observed.now) > 2 * existence.TRUST:
             # The result is too old to trust because the reconciliation was interrupted, so repeat the probe.
             return LookupPending(message, (write(WriteOperation.DELETE, probe),)).state()
@@ -152,12 +199,15 @@ def check_not_already_granted(
             return ChildState(phase=Phase.READY)
 
 
-def _describe_collision(description: str) -> str:
+def _describe_collision(assignment: Body, description: str) -> str:
+    option = ""
+    if "groupRef" in assignment["spec"]["resource"]:
+        option = " The platform team can also let the order adopt it, with adoptRoles: true in allowedProjects."
     return (
         f"The {description} is already assigned in Keystone, directly or as an inherited role, and no order has granted"
         " it. The assignment is left unchanged, even if this order is deleted. If the existing assignment is all you"
         " need, delete this order. If an administrator removes the assignment, the order grants the role within"
-        " minutes."
+        f" minutes.{option}"
     )
 
 
@@ -178,21 +228,33 @@ def find_edits(inputs: StepInput, children: ChildManifests, observed: Observed) 
     provisioned = {f"{field}.name": name for field, name in orders.items()}
     if role := _searched_name(KORC_ROLE, "role", children, observed):
         provisioned["role"] = role
-    group = _provisioned_group(inputs, children, observed)
-    if "userRef" in orders:
-        provisioned["group"] = ""
-    elif group or "groupRef" in references:
-        provisioned |= {**group, "userRef": ""}
+    noun = _provisioned_field(references, children, observed)
+    if noun:
+        provisioned |= {field: "" for field in ("userRef", *manifests.SUBJECTS) if field != noun}
+    else:
+        # At most the domain is imported so far, which does not show whether it is a group's or a person's.
+        noun = "user" if "user" in inputs.order.spec else "group"
+    if noun in manifests.SUBJECTS and (names := _provisioned_subject(noun, inputs, children, observed)):
+        provisioned |= {**names, "userRef": ""}
     return differences(inputs.order.spec, provisioned)
 
 
-def _provisioned_group(inputs: StepInput, children: ChildManifests, observed: Observed) -> dict[str, str]:
-    """Returns the names that the imports of the group and its domain search for, by their paths in the spec."""
-    name = _searched_name(KORC_KEYSTONE_GROUP, "group", children, observed)
+def _provisioned_field(references: Body, children: ChildManifests, observed: Observed) -> str:
+    """Returns which of `userRef`, `group` and `user` the children are for, or "" if they do not show it."""
+    if "groupRef" in references:
+        return "group"
+    if "userRef" in references:
+        return "user" if korc.names_person(references) else "userRef"
+    return next((noun for noun, child in manifests.SUBJECTS.items() if children.find_owned(*child, observed)), "")
+
+
+def _provisioned_subject(noun: str, inputs: StepInput, children: ChildManifests, observed: Observed) -> dict[str, str]:
+    """Returns the names that the imports of the subject and its domain search for, by their paths in the spec."""
+    name = _searched_name(*manifests.SUBJECTS[noun], children, observed)
     domain = _searched_name(KORC_DOMAIN, "domain", children, observed)
-    values = {"group.name": name} if name else {}
-    if domain and not _is_default_domain(inputs, name, domain):
-        values["group.domainName"] = domain
+    values = {f"{noun}.name": name} if name else {}
+    if domain and not (noun == "group" and _is_default_domain(inputs, name, domain)):
+        values[f"{noun}.domainName"] = domain
     return values
 
 
@@ -226,24 +288,24 @@ _RENAMED_COPY = (
 )
 
 
-def normalized_group_name(spec: Spec) -> str:
-    """Returns one name for all spellings of the order's group, or an empty string for a user's role."""
-    return keystone_name_key(name_at(spec, "group"))
+def normalized_subject_name(spec: Spec) -> str:
+    """Returns one name for all spellings of the order's group or person, or an empty string for a `userRef`."""
+    return keystone_name_key(name_at(spec, "group") or name_at(spec, "user"))
 
 
 def desired_grant(ref: OrderRef, spec: KeystoneRoleAssignmentSpec) -> dict[Kind, str]:
     """Returns who gets the role, so that the watcher can find the orders that may wait for this one's claim.
 
     The claim is on ids, and two orders have different names for them after a rename in Keystone. So the names of the
-    project, the role and a group are left out.
+    project, the role and a subject are left out.
     """
-    holder = f"{ref.namespace}/{spec.user_ref.name}" if spec.user_ref else "a group"
+    holder = f"{ref.namespace}/{spec.user_ref.name}" if spec.user_ref else "a subject"
     return {KORC_ROLE_ASSIGNMENT: holder}
 
 
 def check_duplicate(inputs: StepInput, siblings: Sequence[Body]) -> Verdict | None:
     """Refuses all but the oldest of the orders that have the same names for the actor, the project and the role."""
-    duplicates = [order for order in _orders_with_same_role(inputs, siblings) if _has_same_user_or_group(inputs, order)]
+    duplicates = [order for order in _orders_with_same_role(inputs, siblings) if _has_same_actor(inputs, order)]
     if not duplicates:
         return None
     oldest = membership.oldest_duplicate(duplicates)["metadata"]
@@ -291,14 +353,14 @@ def _orders_with_same_role(inputs: StepInput, siblings: Sequence[Body]) -> list[
     return [order for order in siblings if keystone_name_key(order["spec"]["role"]) == role]
 
 
-def _has_same_user_or_group(inputs: StepInput, sibling: Body) -> bool:
-    """True if both orders name the same user, or the same group."""
-    own_group = group_of(inputs.order.spec, inputs.admitted_plane)
-    other_group = group_of(sibling["spec"], inputs.admitted_plane)
-    if own_group is None or other_group is None:
-        # The orders are for a user, and `siblings` contains only orders with the same `userRef`.
+def _has_same_actor(inputs: StepInput, sibling: Body) -> bool:
+    """True if both orders name the same ordered user, group or person."""
+    own = subject_of(inputs.order.spec, inputs.admitted_plane)
+    other = subject_of(sibling["spec"], inputs.admitted_plane)
+    if own is None or other is None:
+        # The orders are for an ordered user, and `siblings` contains only orders with the same `userRef`.
         return True
-    if group_key(own_group) == group_key(other_group):
+    if subject_key(own) == subject_key(other):
         return True
     # Compare the IDs too, because an earlier release may have granted the role under two names of the same group.
     own_id = inputs.order.status.get("groupID")

@@ -8,8 +8,8 @@ order waits for the Lease, and then grants the role again.
 A RoleAssignment can also exist without a Lease, after an upgrade or a restore. Its order then takes the Lease. If
 another order has it, the RoleAssignment is detached and deleted, which leaves the grant to that order.
 
-Planes that share a Keystone can grant the same role to a group, and each has its Leases in its own namespace. So the
-order for a group reads the Leases of that name beside all planes, and again right after it has created its own. The
+Planes that share a Keystone can grant the same role to a group or person, and each has its Leases in its own namespace.
+So such an order reads the Leases of that name beside all planes, and again right after it has created its own. The
 oldest counts, and the other orders release theirs. An ordered user has roles from one plane only.
 
 A Lease belongs to the order whose labels it has. They stay the same if the order's cluster gets another name.
@@ -40,6 +40,7 @@ from activities.keystone.children.ids import GRANT_IDS, Grant, recorded_grant, r
 from activities.keystone.children.lifecycle import detach, detach_without_login
 from activities.keystone.deletion import revocation
 from activities.keystone.lookups.existence import PROBE
+from activities.kinds.keystoneroleassignment.manifests import SUBJECTS
 
 _LEFT = "stopped managing a role assignment: another order owns it, so it is kept in Keystone"
 
@@ -80,6 +81,13 @@ def current_grant(children: ChildManifests, observed: Observed) -> Grant | None:
     assignment = assignment_of(children, observed)
     reported = reported_grant(assignment) if assignment else None
     return reported or resolved_grant(currently_referenced_objects(children, observed), observed)
+
+
+def is_to_subject(children: ChildManifests, grant: Grant, observed: Observed) -> bool:
+    """True if the grant is a group's or a person's, so that the orders of other planes can make it too."""
+    if grant.to_group or korc.names_person(current_references(children, observed)):
+        return True
+    return children.find_owned(*SUBJECTS["user"], observed) is not None
 
 
 # -- the Lease --------------------------------------------------------------------------------------------------------
@@ -129,7 +137,8 @@ def acquire_lease(order: OrderRef, children: ChildManifests, grant: Grant, obser
         labels = {**children.marks.labels, CLAIMS: GRANT}
         meta = {**desired["metadata"], "labels": labels, "annotations": {GRANT_IDS: str(grant)}}
         creation = write(WriteOperation.CREATE, {**desired, "metadata": meta, "spec": spec})
-        return (creation, write(WriteOperation.READ_BESIDE_PLANES, desired)) if grant.to_group else (creation,)
+        reading = write(WriteOperation.READ_BESIDE_PLANES, desired)
+        return (creation, reading) if is_to_subject(children, grant, observed) else (creation,)
     if live.spec.get("holderIdentity") != order.workflow_id:
         # Update the Lease's holder, because the workflow ID changes when the order's cluster is renamed.
         return (patch(desired, {"spec": spec}),)

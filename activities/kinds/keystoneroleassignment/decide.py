@@ -1,7 +1,7 @@
 """Decides on the children and condition of a KeystoneRoleAssignment that has passed the `checks`."""
 
 from collections.abc import Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import partial
 
 from activities.api.children import ownership
@@ -21,9 +21,9 @@ from activities.api.kubernetes.kinds import (
 )
 from activities.api.orders.identity import OrderRef
 from activities.api.orders.verdict import REFRESH_SECONDS, Verdict, not_ready
-from activities.api.planes.plane_spec import Group
+from activities.api.planes.plane_spec import Group, Person, Subject
 from activities.api.steps.decision import Body, Decision, Observed, mention, reference_to
-from activities.keystone import korc, projects, role_assignment
+from activities.keystone import korc, role_assignment
 from activities.keystone.children import adoption
 from activities.keystone.children.ids import Grant, known_id
 from activities.keystone.children.lifecycle import PROBING, blocked_decision, decide_child
@@ -31,19 +31,23 @@ from activities.keystone.declared import ASSIGNMENTS, GROUPS, PROJECTS, PROOFS, 
 from activities.keystone.deletion.revocation import revocations
 from activities.keystone.lookups import findings
 from activities.keystone.lookups.existence import PROBE
-from activities.keystone.membership import WAITING_FOR_PROJECT, WAITING_FOR_USER, GroupMembership, Membership
+from activities.keystone.membership import WAITING_FOR_PROJECT, WAITING_FOR_USER, Membership, SubjectMembership
 from activities.kinds.keystoneroleassignment import checks, claim, manifests, reasons
 from activities.kinds.keystoneroleassignment.checks import rejection_verdict
-from activities.kinds.keystoneroleassignment.group import decide_group, imports_other_group
+from activities.kinds.keystoneroleassignment.subject import decide_subject, imports_other_subject
 
 CHILDREN = (ASSIGNMENTS, GROUPS, USERS, PROJECTS, *PROOFS)
-"""`PROOFS` covers the imports of the role and of a group's domain. A revocation may import a user or project."""
+"""`PROOFS` covers the imports of the role and of a subject's domain. A revocation may import a user or project."""
 
-_SUFFIXES = {KORC_ROLE: "role", KORC_DOMAIN: "domain", KORC_KEYSTONE_GROUP: "group", KORC_ROLE_ASSIGNMENT: "assignment"}
+_IMPORTS = {KORC_ROLE: "role", **dict(manifests.SUBJECTS.values())}
+_SUFFIXES = {**_IMPORTS, KORC_DOMAIN: "domain", KORC_ROLE_ASSIGNMENT: "assignment"}
 
 _REASONS = {Phase.REFUSED: reasons.ERROR, Phase.FAILED: reasons.FAILED, Phase.WAITING: reasons.WAITING}
 _PROBE_REASONS = _REASONS | {Phase.WAITING: PROBING, Phase.COLLISION: reasons.COLLISION}
-_GROUP_REASONS = _REASONS | {Phase.WAITING: reasons.WAITING_FOR_GROUP, Phase.COLLISION: reasons.GROUP_MISMATCH}
+_SUBJECT_REASONS = {
+    "group": _REASONS | {Phase.WAITING: reasons.WAITING_FOR_GROUP, Phase.COLLISION: reasons.GROUP_MISMATCH},
+    "user": _REASONS | {Phase.WAITING: reasons.WAITING_FOR_PERSON, Phase.COLLISION: reasons.USER_MISMATCH},
+}
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -51,17 +55,19 @@ class RoleRequest:
     """What an admitted order asks for.
 
     duplicate  the refusal if an older order in the namespace has the same names
+    managed    for the ID of a person that has been checked, whether a managed K-ORC User has it
     """
 
     order: OrderRef
     role: str
     children: ChildManifests
-    membership: Membership | GroupMembership
+    membership: Membership | SubjectMembership
     duplicate: Verdict | None
+    managed: Mapping[str, bool] = field(default_factory=dict)
 
     @property
-    def group(self) -> Group | None:
-        return self.membership.group if isinstance(self.membership, GroupMembership) else None
+    def subject(self) -> Subject | None:
+        return self.membership.subject if isinstance(self.membership, SubjectMembership) else None
 
     @property
     def assignment(self) -> Body:
@@ -135,7 +141,7 @@ def _stands_for_order(body: Body, owner: ChildManifests, in_use: str, observed: 
 
 def _check_prerequisites(request: RoleRequest, observed: Observed) -> Decision | None:
     """Refuses the order if K-ORC lacks a kind, or if the plane no longer allows its existing project."""
-    if unserved := _check_crds_installed(request.role, request.group, observed):
+    if unserved := _check_crds_installed(request.role, request.subject, observed):
         return Decision(verdict=unserved)
     project = observed.get(request.referenced_children["projectID"])
     if frozen := checks.check_project_allowed(request.order, request.children.plane, project):
@@ -146,7 +152,7 @@ def _check_prerequisites(request: RoleRequest, observed: Observed) -> Decision |
 def _check_former_children(request: RoleRequest, observed: Observed) -> Decision | None:
     """Removes the children that cannot serve the order, before it makes new ones."""
     children = request.children
-    if _has_outdated_children(request.role, request.group, request.assignment, children, observed):
+    if _has_outdated_children(request.role, request.subject, request.assignment, children, observed):
         return _revoke_and_start_over(
             request, "The existing role assignment is for a different role, user, group or project.", observed
         )
@@ -188,7 +194,7 @@ def _claim_grant_if_unclaimed(request: RoleRequest, decision: Decision, observed
     if not writes:
         return decision
     live = claim.assignment_of(children, observed)
-    if live is not None and grant.to_group and not claim.own_leases(children, observed):
+    if live is not None and request.subject is not None and not claim.own_leases(children, observed):
         # Request a drift check, because an order in another namespace may have owned and revoked this role while we had
         # no Lease.
         writes = (*findings.request_inspection(live), *writes)
@@ -196,14 +202,14 @@ def _claim_grant_if_unclaimed(request: RoleRequest, decision: Decision, observed
 
 
 def _decide_children(request: RoleRequest, observed: Observed) -> Decision:
-    """Imports the group and the role, claims the grant, and then creates the assignment."""
+    """Imports the subject and the role, claims the grant, and then creates the assignment."""
     children = request.children
     desired = request.assignment
     joined = request.referenced_children
-    if request.group is not None:
-        group_state = decide_group(request.group, desired, children, observed)
-        if not group_state.ready:
-            return _blocked_by(group_state, children, _GROUP_REASONS)
+    if request.subject is not None:
+        subject_state = decide_subject(request.subject, desired, children, observed)
+        if not subject_state.ready:
+            return _blocked_by(subject_state, children, _SUBJECT_REASONS[request.subject.noun])
 
     # Check the referenced objects only for an existing assignment. For a new one, K-ORC itself waits until the user is
     # ready.
@@ -225,7 +231,7 @@ def _decide_children(request: RoleRequest, observed: Observed) -> Decision:
     assigned = Decision(
         verdict=Verdict(type=reasons.ASSIGNMENT_READY, status=True, reason=reasons.ASSIGNED, message=message),
         writes=cleanup.writes,
-        fields={field: ids[field] for field in joined if ids.get(field)},
+        fields={name: ids[name] for name in joined if ids.get(name)},
     )
     return ownership.with_remarks(
         assigned, ownership.describe(ownership.mentions(_unknown_children(children, observed)))
@@ -252,6 +258,8 @@ def _claim_before_creating(request: RoleRequest, role: ChildState, observed: Obs
             f"Reserving this assignment of role {request.role!r} so that no other order can manage it."
         )
     )
+    if isinstance(request.subject, Person) and request.managed.get(grant.actor) is not False:
+        return Decision(verdict=checks.not_a_person(request.subject)) if grant.actor in request.managed else claiming
     if outdated := claim.release_other_leases(children, grant, observed):
         return replace(claiming, writes=outdated)
     if foreign := claim.foreign_lease(children, grant, observed):
@@ -262,8 +270,7 @@ def _claim_before_creating(request: RoleRequest, role: ChildState, observed: Obs
 
     lease = claim.lease(children, grant)
     project = observed.get(request.referenced_children["projectID"])
-    is_on_existing_project = project is not None and projects.is_import(project)
-    if request.group is not None and is_on_existing_project and observed.get(lease) is None:
+    if observed.get(lease) is None and not checks.may_adopt(request.order, children.plane, request.subject, project):
         if not observed.has_read(lease):
             # Wait until the Lease has been read, because a role assignment that already exists may belong to another
             # order.
@@ -335,11 +342,11 @@ def _unknown_children(children: ChildManifests, observed: Observed) -> list[Chil
     return ownership.unknown_children(children.marks, observed, partial(_is_supported_child, children))
 
 
-def _check_crds_installed(role: str, group: Group | None, observed: Observed) -> Verdict | None:
+def _check_crds_installed(role: str, subject: Subject | None, observed: Observed) -> Verdict | None:
     """Refuses the order if the management cluster lacks a CRD of K-ORC that it needs."""
     if KORC_ROLE_ASSIGNMENT in observed.missing_crds:
         return not_ready(reasons.ASSIGNMENT_READY, reasons.ERROR, f"Role {role!r} {role_assignment.UNSERVED}.")
-    if group is not None and KORC_KEYSTONE_GROUP in observed.missing_crds:
+    if isinstance(subject, Group) and KORC_KEYSTONE_GROUP in observed.missing_crds:
         message = f"The management cluster has no Group CRD ({KORC_GROUP}/v1alpha1). Install that CRD from K-ORC."
         return rejection_verdict(reasons.ERROR, message)
     return None
@@ -352,7 +359,7 @@ def _is_supported_child(children: ChildManifests, child: Child) -> bool:
 
 
 def _has_outdated_children(
-    role: str, group: Group | None, desired: Body, children: ChildManifests, observed: Observed
+    role: str, subject: Subject | None, desired: Body, children: ChildManifests, observed: Observed
 ) -> bool:
     """True if the children are for another role, user, group or project, although the spec has not been edited.
 
@@ -361,21 +368,21 @@ def _has_outdated_children(
     """
     if _imports_another_role(role, children, observed):
         return True
-    if group is not None and imports_other_group(group, children, observed):
+    if subject is not None and imports_other_subject(subject, children, observed):
         return True
     assignment = children.find_owned(KORC_ROLE_ASSIGNMENT, "assignment", observed)
     return assignment is not None and not includes(korc.declared_resource(assignment), desired["spec"]["resource"])
 
 
 def _is_import_being_deleted(children: ChildManifests, observed: Observed) -> bool:
-    """True if the import of the assignment's role or group is being deleted.
+    """True if the import of the assignment's role or subject is being deleted.
 
     K-ORC holds the import until the assignment is gone. That needs a confirmed revocation, because the next import may
-    not find the same role or group, and nothing would then track the grant.
+    not find the same role or subject, and nothing would then track the grant.
     """
     if claim.assignment_of(children, observed) is None:
         return False
-    imports = (children.find_owned(kind, _SUFFIXES[kind], observed) for kind in (KORC_ROLE, KORC_KEYSTONE_GROUP))
+    imports = (children.find_owned(kind, suffix, observed) for kind, suffix in _IMPORTS.items())
     return any(live is not None and live.deleting for live in imports)
 
 

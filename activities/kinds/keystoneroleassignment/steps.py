@@ -1,5 +1,6 @@
 """The steps of a KeystoneRoleAssignment. `decide` makes their decisions."""
 
+from dataclasses import replace
 from functools import partial
 
 from temporalio.exceptions import ApplicationError
@@ -10,32 +11,37 @@ from activities.api.kubernetes.kinds import (
     KORC_PROJECT,
     KORC_ROLE,
     KORC_ROLE_ASSIGNMENT,
+    KORC_USER,
     LEASE,
     Kind,
 )
 from activities.api.orders.verdict import Verdict
+from activities.api.planes.plane_spec import Person
 from activities.api.steps.concurrency import run_concurrently
-from activities.api.steps.decision import Decision, reference
+from activities.api.steps.decision import Decision, parse_child, reference
 from activities.api.steps.payloads import TRANSPORT_RETRY_FAILED, PrefixState
+from activities.clients.kube.cluster import Object
+from activities.clients.kube.other_planes import list_in_plane_namespaces
 from activities.engine.context import StepContext
 from activities.engine.projection import Projection
 from activities.engine.steps import step
-from activities.keystone.children.ids import Grant
+from activities.keystone import korc
+from activities.keystone.children import adoption
+from activities.keystone.children.ids import Grant, recorded_id
 from activities.keystone.deletion.revocation import domain_of, revocations
 from activities.keystone.lookups.existence import proof_kind
-from activities.keystone.membership import GroupMembership, Membership
+from activities.keystone.membership import Membership, SubjectMembership
 from activities.keystone.steps.deletion import read_assignment_references
 from activities.kinds import membership
 from activities.kinds.keystoneroleassignment import checks, claim, decide, kind, manifests, reasons
-from activities.kinds.keystoneroleassignment.group import group_of
+from activities.kinds.keystoneroleassignment.subject import subject_of
 
 GRANT_KINDS = {KORC_ROLE_ASSIGNMENT, KORC_ROLE}
-_GROUP_KINDS = {KORC_KEYSTONE_GROUP, KORC_DOMAIN}
 
 
 @step(kind.KIND, kind.ASSIGNMENT_READY, "assign the role of {order}")
 async def assign_role(ctx: StepContext) -> Decision:
-    """Checks the spec and the references, then imports the role and any group, and claims and binds the role."""
+    """Checks the spec and the references, then imports the role and any subject, and claims and binds the role."""
     children = ctx.children
     async with await ctx.projection() as projection:
         listed = await _list_for_comparison(ctx, projection)
@@ -45,28 +51,30 @@ async def assign_role(ctx: StepContext) -> Decision:
         if isinstance(request, Verdict):
             return Decision(verdict=request)
         await ctx.record_cluster()
-        group = request.group
-        own_kinds = {*GRANT_KINDS, LEASE, proof_kind(ctx.plane), *(_GROUP_KINDS if group else ())}
+        subject = request.subject
+        own_kinds = {*GRANT_KINDS, LEASE, proof_kind(ctx.plane)}
+        if subject:
+            own_kinds |= {manifests.subject(children, subject)["kind"], KORC_DOMAIN}
         # Read the user and the project by name. They belong to other orders, so this order's lists omit them.
         of_others = [body for body in request.referenced_children.values() if body["kind"] not in own_kinds]
         await run_concurrently(projection.list(ctx.plane.namespace, own_kinds - listed), projection.get(*of_others))
         await read_assignment_references(ctx, projection)
         await projection.expect_missing(request.assignment)
         await projection.get_before_creating(*request.referenced_children.values())
-        if group:
-            await projection.get_missing(manifests.domain(children, group))
+        if subject:
+            await projection.get_missing(manifests.domain(children, subject))
         if revocations(ctx.marks, projection.observed):
             await projection.list(ctx.plane.namespace, {KORC_PROJECT})
         await _read_existing_grant_ids(ctx, projection)
         grant = request.grant(projection.observed)
-        await _read_leases(ctx, grant, projection)
+        request = await _read_for_grant(ctx, request, grant, projection)
         try:
             decision = await projection.drive(partial(decide.decide, request))
             resolved = request.grant(projection.observed)
             if resolved in (None, grant):
                 return decision
             # K-ORC has just reported the IDs that identify the grant, so read its Leases and decide again.
-            await _read_leases(ctx, resolved, projection)
+            request = await _read_for_grant(ctx, request, resolved, projection)
             return await projection.drive(partial(decide.decide, request))
         except ApplicationError as error:
             if error.type != TRANSPORT_RETRY_FAILED:
@@ -84,22 +92,24 @@ async def _list_for_comparison(ctx: StepContext, projection: Projection) -> set[
         # The admission has found no child.
         return set()
     await projection.list(ctx.plane.namespace, GRANT_KINDS)
-    if "userRef" in claim.current_references(ctx.children, projection.observed):
+    references = claim.current_references(ctx.children, projection.observed)
+    if "userRef" in references and not korc.names_person(references):
         return GRANT_KINDS
-    await projection.list(ctx.plane.namespace, _GROUP_KINDS)
-    return GRANT_KINDS | _GROUP_KINDS
+    subject_kinds = {KORC_KEYSTONE_GROUP, KORC_DOMAIN} | (set() if "groupRef" in references else {KORC_USER})
+    await projection.list(ctx.plane.namespace, subject_kinds)
+    return GRANT_KINDS | subject_kinds
 
 
 async def _read_request(ctx: StepContext, projection: Projection) -> decide.RoleRequest | Verdict:
     """Reads the referenced orders. Returns the False condition if the order is not allowed, or has to wait for them."""
-    if refused := checks.check_role_and_group_allowed(ctx.inputs):
+    if refused := checks.check_role_and_subject_allowed(ctx.inputs):
         return refused
     referenced = await membership.await_targets(ctx, partial(_import_role, ctx, projection), needs_password=False)
     if refused := checks.check_order(ctx.inputs, referenced):
         return refused
-    member: Membership | GroupMembership
-    if group := group_of(ctx.inputs.order.spec, ctx.plane):
-        member = await membership.read_for_group(ctx, group, referenced)
+    member: Membership | SubjectMembership
+    if subject := subject_of(ctx.inputs.order.spec, ctx.plane):
+        member = await membership.read_for_subject(ctx, subject, referenced)
     else:
         member = await membership.read(ctx, referenced)
     return decide.RoleRequest(
@@ -122,12 +132,28 @@ async def _import_role(ctx: StepContext, projection: Projection) -> None:
     await projection.drive(partial(decide.decide_import, role, ctx.marks))
 
 
+async def _read_for_grant(
+    ctx: StepContext, request: decide.RoleRequest, grant: Grant | None, projection: Projection
+) -> decide.RoleRequest:
+    """Reads the grant's Leases. Before a person gets the role, it also checks that no order manages that user."""
+    await _read_leases(ctx, grant, projection)
+    if grant is None or not isinstance(request.subject, Person) or projection.observed.get(request.assignment):
+        return request
+
+    def is_that_user(raw: Object) -> bool:
+        user = parse_child(KORC_USER, raw)
+        return adoption.is_managed(user) and grant.actor in (user.status.id, recorded_id(user))
+
+    users = await list_in_plane_namespaces(ctx.management, KORC_USER, ctx.plane.namespace, matches=is_that_user)
+    return replace(request, managed={grant.actor: bool(users)})
+
+
 async def _read_leases(ctx: StepContext, grant: Grant | None, projection: Projection) -> None:
     """Reads the Leases by which any order may have claimed the grant. `grant` is None while its ids are unknown."""
     if grant is None:
         return
     lease = claim.lease(ctx.children, grant)
-    if grant.to_group:
+    if claim.is_to_subject(ctx.children, grant, projection.observed):
         await projection.get_beside_planes(lease)
     else:
         await projection.expect_missing(lease)
@@ -144,6 +170,6 @@ async def _read_existing_grant_ids(ctx: StepContext, projection: Projection) -> 
     children = ctx.children
     if claim.current_grant(children, projection.observed) is None:
         await projection.get_missing(*claim.currently_referenced_objects(children, projection.observed))
-        if unresolved := [group for group in projection.observed.of_kind(KORC_KEYSTONE_GROUP) if not group.status.id]:
-            domains = (reference(KORC_DOMAIN, ctx.plane.namespace, domain_of(group)) for group in unresolved)
-            await projection.get_missing(*domains)
+        unresolved = (child for child in projection.observed.children.values() if not child.status.id)
+        domains = [domain_of(child) for child in unresolved if korc.is_subject(child)]
+        await projection.get_missing(*(reference(KORC_DOMAIN, ctx.plane.namespace, name) for name in domains))

@@ -8,13 +8,11 @@ from typing import Any, NamedTuple
 
 from activities.api.children.manifests import ChildManifests, read_requested_generation
 from activities.api.children.model import Child
-from activities.api.children.naming import keystone_name_key
 from activities.api.children.state import ChildState, Phase, has_apply_write, worst_unready_state
 from activities.api.kubernetes.kinds import KEYSTONE_PROJECT, KEYSTONE_ROLE_ASSIGNMENT, KEYSTONE_USER, KORC_USER
 from activities.api.orders.references import OWN_NAME, Reference
 from activities.api.orders.rotation import Lifetime, password_lifetime
 from activities.api.orders.verdict import FROZEN_SECONDS, REFRESH_SECONDS, WAIT_SECONDS, Verdict, not_ready
-from activities.api.planes.controlplane import BUILT_IN_SERVICES
 from activities.api.specs.keystoneproject import KeystoneProjectStatus
 from activities.api.specs.keystoneuser import KeystoneUserSpec, KeystoneUserStatus
 from activities.api.steps.decision import Body, Decision, Observed, mention
@@ -227,8 +225,6 @@ def project_scope(inputs: StepInput, name: str, references: Mapping[str, Sequenc
 # -- user and password -------------------------------------------------------------------------------------------------
 # Decides on a KeystoneUser's managed User and its password, as a pure function of the observed children.
 
-RESERVED = (*BUILT_IN_SERVICES, "neutron-nova", "hypervisor-operator")
-"""The users that the plane creates itself, whether or not their service is enabled."""
 
 _REASONS = reasons_by_phase(
     error=reasons.ERROR, collision=reasons.COLLISION, failed_reason=reasons.FAILED, waiting_reason=reasons.WAITING
@@ -280,7 +276,7 @@ class UserOrder:
 def check_not_reserved(order: UserOrder) -> Verdict | None:
     """Refuses the plane's own users, in any spelling that Keystone treats as equal."""
     plane = order.children.plane
-    if keystone_name_key(order.name) not in map(keystone_name_key, (plane.admin_user, *RESERVED)):
+    if not plane.reserves_user(order.name):
         return None
     if order.status.user_id:
         remedy = (

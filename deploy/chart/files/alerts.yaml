@@ -107,7 +107,7 @@ groups:
       - alert: C5C3OrderStuck
         expr: >-
           max by (kind, reason) (
-            c5c3_oldest_unready_order_age_seconds{reason!~"(Project|Service|ServiceAccount|RoleAssignment|Credential|Database|Vhost)Collision|CatalogNotAllowed|RegisteredLimitsNotServed|MessagingNot.*|(No|Ambiguous)ControlPlane|MissingKeystoneService|KeystoneServiceNotFound|NoAccountDeclared|Namespace.*|ClusterNameTooLong|SpecInvalid|(ControlPlane|User|Project)NotFound|ControlPlaneMismatch|(Role|Group|Project)NotAllowed|GroupNameMismatch|AccessRevoked|DuplicateRoleAssignment|NoRoleOnProject|WaitingFor(User|Project)|UnsupportedTarget|DatabaseName.*|(Database|Keystone)NotPublished|DeliveryRefused|DynamicCredentialsUnavailable"}
+            c5c3_oldest_unready_order_age_seconds{reason!~"(Project|Service|ServiceAccount|RoleAssignment|Credential|Database|Vhost)Collision|CatalogNotAllowed|RegisteredLimitsNotServed|MessagingNot.*|(No|Ambiguous)ControlPlane|MissingKeystoneService|KeystoneServiceNotFound|NoAccountDeclared|Namespace.*|ClusterNameTooLong|SpecInvalid|(ControlPlane|User|Project)NotFound|ControlPlaneMismatch|(Role|Group|User|Project)NotAllowed|(Group|User)NameMismatch|AccessRevoked|DuplicateRoleAssignment|NoRoleOnProject|WaitingFor(User|Project|Account)|UnsupportedTarget|DatabaseName.*|(Database|Keystone)NotPublished|DeliveryRefused|DynamicCredentialsUnavailable"}
             or c5c3_oldest_unready_order_age_seconds{kind="KeystoneProject",reason="WaitingForProject"}
             or c5c3_oldest_unready_order_age_seconds{kind="RabbitMQVhost",reason="WaitingForUser"}
           ) > 1800
@@ -208,6 +208,17 @@ groups:
             The operator cannot evict the pod, which fails once that credential has expired or is revoked. The order's
             WorkloadsCurrent condition has the cause.
           runbook_url: docs/runbook.md#c5c3podnotevicted
+
+      - alert: C5C3AssignmentEndsSoon
+        expr: min by (assignment) (c5c3_assignment_end_timestamp_seconds)
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: 'The access of {{ $labels.assignment }} ends at {{ $value | humanizeTimestamp }}.'
+          description: >-
+            Its namespace assignment has an expiresAt within 14 days. The operator then revokes the access, and deletes
+            nothing.
+          runbook_url: docs/runbook.md#c5c3assignmentendssoon
 
       - alert: C5C3OrphansAboutToBeRevoked
         expr: max by (cluster) (c5c3_namespaces_with_pending_orphans) > 0

@@ -37,8 +37,8 @@ spec:
       expression: dyn(variables.oldSpec.?namespaceAssignments.orValue([]).map(e, [e['namespace'], e]))
     - name: entryKeys
       expression: >-
-        ['namespace', 'targetClusterRef', 'allowedRoles', 'allowedGroups', 'allowedProjects', 'allowCatalogEntries',
-        'retainProjects', 'quotas', 'projectQuotas']
+        ['namespace', 'targetClusterRef', 'allowedRoles', 'allowedGroups', 'allowedUserDomains', 'allowedProjects',
+        'allowCatalogEntries', 'retainProjects', 'projectTags', 'expiresAt', 'quotaClass', 'quotas', 'projectQuotas']
     - name: services
       expression: "['compute', 'volume', 'network']"
     - name: withoutCluster
@@ -61,8 +61,8 @@ spec:
         !([e['namespace'], e] in variables.stored))
     - name: inProjects
       expression: >-
-        variables.entries.filter(e, has(e.allowedProjects) && e.allowedProjects.exists(project, size(project) > 3) &&
-        !([e['namespace'], e] in variables.stored))
+        variables.entries.filter(e, has(e.allowedProjects) &&
+        e.allowedProjects.exists(project, size(project) > (has(project.adoptRoles) ? 4 : 3)) && !([e['namespace'], e] in variables.stored))
     - name: inQuotas
       expression: >-
         variables.entries.filter(e, has(e.quotas) && e.quotas.exists(k, !(k in variables.services)) &&
@@ -72,6 +72,18 @@ spec:
         variables.entries.filter(e, has(e.projectQuotas) &&
         e.projectQuotas.exists(project, e.projectQuotas[project].exists(k, !(k in variables.services))) &&
         !([e['namespace'], e] in variables.stored))
+    - name: classes
+      expression: variables.spec.?quotaClasses.orValue({})
+    - name: oldClasses
+      expression: variables.oldSpec.?quotaClasses.orValue({})
+    - name: withoutClass
+      expression: >-
+        variables.entries.filter(e, has(e.quotaClass) && !(e.quotaClass in variables.classes) &&
+        (e.quotaClass in variables.oldClasses || !([e['namespace'], e] in variables.stored)))
+    - name: inClasses
+      expression: >-
+        variables.classes.filter(name, variables.classes[name].exists(k, !(k in variables.services)) &&
+        variables.oldClasses[?name] != variables.classes[?name])
     - name: endpoints
       expression: variables.spec.?quotaEndpoints.orValue({})
     - name: endpointKeys
@@ -109,9 +121,9 @@ spec:
     - expression: size(variables.inProjects) == 0
       message: allowedProjects in spec.namespaceAssignments has an unknown key
       messageExpression: >-
-        'spec.namespaceAssignments: the entry for %s has the unknown keys %s in allowedProjects. Allowed: [name, domainName, id]'.format([
+        'spec.namespaceAssignments: the entry for %s has the unknown keys %s in allowedProjects. Allowed: [name, domainName, id, adoptRoles]'.format([
         variables.inProjects[0]['namespace'],
-        variables.inProjects[0].allowedProjects.map(project, project.filter(k, !(k in ['name', 'domainName', 'id']))).filter(keys, size(keys) > 0)[0]])
+        variables.inProjects[0].allowedProjects.map(project, project.filter(k, !(k in ['name', 'domainName', 'id', 'adoptRoles']))).filter(keys, size(keys) > 0)[0]])
     - expression: size(variables.inQuotas) == 0
       message: quotas in spec.namespaceAssignments has an unknown key
       messageExpression: >-
@@ -124,6 +136,16 @@ spec:
         variables.inProjectQuotas[0]['namespace'],
         variables.inProjectQuotas[0].projectQuotas.map(project, variables.inProjectQuotas[0].projectQuotas[project].filter(k, !(k in variables.services))).filter(keys, size(keys) > 0)[0],
         variables.services])
+    - expression: size(variables.withoutClass) == 0
+      message: quotaClass in spec.namespaceAssignments names a class that is not in spec.quotaClasses
+      messageExpression: >-
+        'spec.namespaceAssignments: the entry for %s has the quotaClass %s, which is not in spec.quotaClasses. Classes: %s'.format([
+        variables.withoutClass[0]['namespace'], variables.withoutClass[0].quotaClass, variables.classes.map(name, name)])
+    - expression: size(variables.inClasses) == 0
+      message: a class in spec.quotaClasses has an unknown key
+      messageExpression: >-
+        'spec.quotaClasses.%s has the unknown keys %s. Allowed: %s'.format([variables.inClasses[0],
+        variables.classes[variables.inClasses[0]].filter(k, !(k in variables.services)), variables.services])
     - expression: size(variables.endpointKeys) == 0
       message: spec.quotaEndpoints has an unknown key
       messageExpression: >-

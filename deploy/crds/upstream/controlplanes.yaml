@@ -489,6 +489,20 @@ spec:
                               minLength: 1
                               maxLength: 64
                               pattern: ^\S(.*\S)?$
+                      allowedUserDomains:
+                        description: >-
+                          The Keystone domains to whose users orders in the namespace may grant roles. That includes
+                          every account there, except the admin, reserved names, and the users of orders. CobaltCore's
+                          CRD does not have this field.
+                        type: array
+                        x-kubernetes-list-type: set
+                        maxItems: 16
+                        items:
+                          description: One domain's name.
+                          type: string
+                          minLength: 1
+                          maxLength: 64
+                          pattern: ^\S(.*\S)?$
                       allowedProjects:
                         description: >-
                           The existing Keystone projects that orders in the namespace may use. All allowed roles and
@@ -522,6 +536,11 @@ spec:
                               maxLength: 36
                               # K-ORC imports no other id.
                               pattern: ^[0-9a-f]{8}(-?[0-9a-f]{4}){3}-?[0-9a-f]{12}$
+                            adoptRoles:
+                              description: >-
+                                If true, an order takes over a role that an allowed group already has on this project,
+                                and revokes it when the order is deleted.
+                              type: boolean
                       allowCatalogEntries:
                         description: Whether the namespace may order KeystoneCatalogEntries.
                         type: boolean
@@ -531,6 +550,34 @@ spec:
                           the order is deleted, whatever its deletionPolicy is. CobaltCore's CRD does not have this
                           field.
                         type: boolean
+                      projectTags:
+                        description: >-
+                          Tags that the operator keeps on each project that a KeystoneProject in the namespace has
+                          created. A tag cannot start with `c5c3-`. CobaltCore's CRD does not have this field.
+                        type: array
+                        x-kubernetes-list-type: set
+                        maxItems: 16
+                        items:
+                          description: One tag, such as `cost-center=4700`.
+                          type: string
+                          minLength: 1
+                          maxLength: 255
+                          pattern: ^[^\s/,]([^/,]*[^\s/,])?$
+                          not: {pattern: "^[cC]5[cC]3-"}
+                      expiresAt:
+                        description: >-
+                          When the namespace's access is revoked, such as `2027-03-31T22:00:00Z`. Nothing is deleted,
+                          and a future date restores the access. CobaltCore's CRD does not have this field.
+                        type: string
+                        format: date-time
+                        pattern: ^[2-9]
+                      quotaClass:
+                        description: >-
+                          The name of the entry in quotaClasses that gives the namespace's quotas. Those in quotas
+                          override it, key by key. CobaltCore's CRD does not have this field.
+                        type: string
+                        minLength: 1
+                        maxLength: 63
                       quotas:
                         description: >-
                           The quotas of each project that a KeystoneProject in the namespace creates, or has created.
@@ -613,6 +660,45 @@ spec:
                           a prefix cannot have projectQuotas, because any matching namespace could choose the project's
                           name; assign the project's namespace by name
                         fieldPath: .projectQuotas
+                quotaClasses:
+                  description: >-
+                    Named sets of quotas, for the quotaClass of namespace assignments. Editing a class updates each of
+                    its projects. CobaltCore's CRD does not have this field.
+                  type: object
+                  maxProperties: 32
+                  additionalProperties:
+                    description: The quotas of one class.
+                    type: object
+                    default: {}  # otherwise the API server drops a name without a value
+                    x-kubernetes-preserve-unknown-fields: true
+                    properties:
+                      compute:
+                        description: Nova's limits, such as instances, cores and ram (in MiB).
+                        type: object
+                        maxProperties: 64
+                        additionalProperties:
+                          type: integer
+                          format: int32
+                          minimum: -1
+                          maximum: 2147483647
+                      volume:
+                        description: Cinder's limits, such as volumes, gigabytes and snapshots.
+                        type: object
+                        maxProperties: 64
+                        additionalProperties:
+                          type: integer
+                          format: int32
+                          minimum: -1
+                          maximum: 2147483647
+                      network:
+                        description: Neutron's limits, such as network, router and floatingip.
+                        type: object
+                        maxProperties: 64
+                        additionalProperties:
+                          type: integer
+                          format: int32
+                          minimum: -1
+                          maximum: 2147483647
                 quotaEndpoints:
                   description: >-
                     The URLs at which the operator sets quotas, and checks whether a project is in use before it deletes

@@ -21,6 +21,7 @@ from deploy.local.demo.orders import (
     DATABASE,
     DATABASES,
     PEOPLE,
+    PERSON,
     PROJECTS,
     SERVICE,
     TENANT,
@@ -34,6 +35,7 @@ from deploy.local.demo.proofs import Surprise
 from deploy.local.demo.reset import reset, wait_for_deleted_namespaces
 from deploy.local.environment import INTERRUPTED
 from deploy.local.part import PartError, Stack
+from deploy.local.parts import external_plane
 from deploy.local.parts.rabbitmq import has_broker
 from deploy.local.provide import rabbitmq
 from deploy.local.show import Shown
@@ -115,8 +117,9 @@ async def _show_team(console: Console, here: Stack) -> None:
     console.print("\nA team's access, from one file: a user, a project, a role and an application credential.\n")
     await _order(console, here, TENANT)
     await proofs.tenant(console, here)
-    console.print("\nThe team's members: a role on that project for an existing Keystone group.\n")
-    await _order(console, here, (PEOPLE,))
+    console.print("\nThe team's members: roles on that project for an existing Keystone group, and for one person.\n")
+    await external_plane.allow_people(here)
+    await _order(console, here, (PEOPLE, PERSON))
     await proofs.people(console, here)
 
 

@@ -150,6 +150,7 @@ CREDENTIAL = Sample(
 )
 TENANT = (USER, PROJECT, ROLE, CREDENTIAL)
 PEOPLE = Sample("management", "keystoneroleassignment-group.yaml", ROLE.reasons)
+PERSON = Sample("management", "keystoneroleassignment-person.yaml", ROLE.reasons)
 
 _DELIVERED = (("DatabaseReady", "DatabaseProvisioned"), ("DeliveryReady", "Delivered"))
 DATABASES = (
@@ -161,7 +162,7 @@ ACCOUNT = Sample("management", "openstack-service.yaml", SERVICE.reasons, 0)
 DATABASE = Sample("management", "openstack-service.yaml", _DELIVERED, 1)
 VHOST = Sample("management", "openstack-service.yaml", (("VhostReady", "VhostProvisioned"), _DELIVERED[1]), 2)
 WHOLE_SERVICE = (ACCOUNT, DATABASE, VHOST)
-ALL = (*PROJECTS, *TENANT, PEOPLE, SERVICE, *DATABASES, *WHOLE_SERVICE)
+ALL = (*PROJECTS, *TENANT, PEOPLE, PERSON, SERVICE, *DATABASES, *WHOLE_SERVICE)
 
 
 async def orders_that_refer_to(here: Stack, samples: Sequence[Sample]) -> list[OrderRef]:

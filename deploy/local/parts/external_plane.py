@@ -78,6 +78,17 @@ async def provide_client(stack: Stack) -> None:
     link.symlink_to(await venvs.provide(stack.home, "openstack") / "bin" / "openstack")
 
 
+async def allow_people(stack: Stack) -> None:
+    """Lets orders in team-ext grant roles to the accounts of Keystone's default domain."""
+    plane = await kube.get(stack, "management", "controlplanes.c5c3.io", NAMESPACE, NAME) or {}
+    entries = [
+        entry | {"allowedUserDomains": ["Default"]} if entry["namespace"] == "team-ext" else entry
+        for entry in plane["spec"]["namespaceAssignments"]
+    ]
+    change = {"spec": {"namespaceAssignments": entries}}
+    await kube.patch(stack, "management", "controlplanes.c5c3.io", NAMESPACE, NAME, change)
+
+
 class ExternalPlane(Part):
     name = "external-plane"
     needs = ("planes",)

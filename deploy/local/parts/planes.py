@@ -26,6 +26,7 @@ TARGET = "edge-1"  # the name that the target cluster is registered under
 MARIADB = services.MARIADB
 RABBITMQ = "rabbitmq"
 GROUP = "developers"  # in Keystone's default domain; both planes allow it
+PERSON = "auditor"  # an account in that domain, without a password
 NAMESPACES = ("openstack", "openstack-ext", "my-cloud", "team-a", "team-b", "team-ext")
 
 
@@ -99,10 +100,12 @@ async def _provide_credential(stack: Stack) -> None:
     write_secret(_credential_file(stack), json.dumps(login).encode())
 
 
-async def _provide_group(stack: Stack) -> None:
+async def _provide_group_and_person(stack: Stack) -> None:
     async with KeystoneAPI(stack) as api:
         if not await api.groups(GROUP, "default"):
             await api.create("groups", name=GROUP, domain_id="default")
+        if not await api.users(name=PERSON):
+            await api.create("users", name=PERSON, domain_id="default")
 
 
 def secret(namespace: str, name: str, **data: str) -> Object:
@@ -182,7 +185,7 @@ class Planes(Part):
         await kube.apply(stack, "management", namespaces)
         database = mariadb_objects(stack, "openstack", topology.of_plane(stack))
         await _provide_credential(stack)
-        await _provide_group(stack)
+        await _provide_group_and_person(stack)
         plane = managed(stack)
         await kube.apply(stack, "management", [*database, *supplied(stack, plane)])
         await asyncio.gather(

@@ -34,6 +34,7 @@ SELDOM = {
     "c5c3_unfinished_rotations",
     "c5c3_expiring_credentials",
     "c5c3_unevicted_pod",
+    "c5c3_assignment_end_timestamp_seconds",
     "c5c3_namespaces_with_pending_orphans",
     "c5c3_namespaces_with_unrevoked_orphans",
 }

@@ -22,8 +22,8 @@ create:
   - {case: a name of 63 bytes, set: {metadata.name: !times [63, a]}, admitted: true}
   - {case: a name of 64 bytes, set: {metadata.name: !times [64, a]}, refused: metadata.name must be at most 63 bytes, field: <nil>}
   - {case: no spec, unset: [spec], refused: Required value, field: spec}
-  - {case: no userRef, unset: [spec.userRef], refused: exactly one of userRef and group is required, field: spec}
-  - {case: a user and a group, set: {spec.group: {name: developers}}, refused: exactly one of userRef and group is required, field: spec}
+  - {case: no userRef, unset: [spec.userRef], refused: "exactly one of userRef, group and user is required", field: spec}
+  - {case: a user and a group, set: {spec.group: {name: developers}}, refused: "exactly one of userRef, group and user is required", field: spec}
   - {case: a group, unset: [spec.userRef], set: {spec.group: {name: "Équipe des livres, Paris", domainName: corp}}, admitted: true}
   - {case: a group without a name, unset: [spec.userRef], set: {spec.group: {domainName: corp}}, refused: Required value, field: spec.group.name}
   - {case: a group that ends with a blank, unset: [spec.userRef], set: {spec.group: {name: "developers "}}, refused: should match, field: spec.group.name}
@@ -32,6 +32,16 @@ create:
   - {case: a domain that begins with a blank, unset: [spec.userRef], set: {spec.group: {name: a, domainName: " corp"}}, refused: should match, field: spec.group.domainName}
   - {case: a domain of 65 bytes, unset: [spec.userRef], set: {spec.group: {name: a, domainName: !times [65, a]}}, refused: Too long, field: spec.group.domainName}
   - {case: a group with an empty domain, unset: [spec.userRef], set: {spec.group: {name: developers, domainName: ""}}, refused: at least 1 chars long, field: spec.group.domainName}
+  - {case: a person, unset: [spec.userRef], set: {spec.user: {name: "Zoë Example@corp", domainName: corp}}, admitted: true}
+  - {case: a user and a person, set: {spec.user: {name: a, domainName: a}}, refused: "exactly one of userRef, group and user is required", field: spec}
+  - {case: a person without name, unset: [spec.userRef], set: {spec.user: {domainName: a}}, refused: Required value, field: spec.user.name}
+  - {case: a person with an empty name, unset: [spec.userRef], set: {spec.user: {domainName: a, name: ""}}, refused: at least 1 chars long, field: spec.user.name}
+  - {case: a person whose name ends with a blank, unset: [spec.userRef], set: {spec.user: {domainName: a, name: "a "}}, refused: should match, field: spec.user.name}
+  - {case: a person with a name of 256 bytes, unset: [spec.userRef], set: {spec.user: {domainName: a, name: !times [256, a]}}, refused: Too long, field: spec.user.name}
+  - {case: a person without domainName, unset: [spec.userRef], set: {spec.user: {name: a}}, refused: Required value, field: spec.user.domainName}
+  - {case: a person with an empty domainName, unset: [spec.userRef], set: {spec.user: {name: a, domainName: ""}}, refused: at least 1 chars long, field: spec.user.domainName}
+  - {case: a person whose domainName ends with a blank, unset: [spec.userRef], set: {spec.user: {name: a, domainName: "a "}}, refused: should match, field: spec.user.domainName}
+  - {case: a person with a domainName of 65 bytes, unset: [spec.userRef], set: {spec.user: {name: a, domainName: !times [65, a]}}, refused: Too long, field: spec.user.domainName}
   - {case: a userRef without a name, unset: [spec.userRef.name], refused: Required value, field: spec.userRef.name}
   - {case: a userRef with an empty name, set: {spec.userRef.name: ""}, refused: at least 1 chars long, field: spec.userRef.name}
   - {case: a userRef of 64 bytes, set: {spec.userRef.name: !times [64, a]}, refused: Too long, field: spec.userRef.name}
@@ -54,10 +64,12 @@ update:
   - {case: a reference namespace removed, unset: [spec.controlPlaneRef.namespace], refused: controlPlaneRef.namespace is immutable, field: spec.controlPlaneRef}
   - {case: a reference namespace added, stored: {spec.controlPlaneRef: {name: cp}}, set: {spec.controlPlaneRef.namespace: corpus}, refused: controlPlaneRef.namespace is immutable, field: spec.controlPlaneRef}
   - {case: another user, set: {spec.userRef.name: other}, refused: userRef is immutable; delete and re-create the KeystoneRoleAssignment to bind another user, field: spec.userRef}
-  - {case: a group instead of the user, unset: [spec.userRef], set: {spec.group: {name: developers}}, refused: userRef and group are immutable, field: spec}
-  - {case: a user instead of the group, stored: {spec.userRef: null, spec.group: {name: developers}}, unset: [spec.group], set: {spec.userRef: {name: reader}}, refused: userRef and group are immutable, field: spec}
+  - {case: a group instead of the user, unset: [spec.userRef], set: {spec.group: {name: developers}}, refused: "userRef, group and user are immutable", field: spec}
+  - {case: a user instead of the group, stored: {spec.userRef: null, spec.group: {name: developers}}, unset: [spec.group], set: {spec.userRef: {name: reader}}, refused: "userRef, group and user are immutable", field: spec}
   - {case: another group, stored: {spec.userRef: null, spec.group: {name: developers}}, set: {spec.group.name: admins}, refused: group is immutable, field: spec.group}
   - {case: a domain added, stored: {spec.userRef: null, spec.group: {name: developers}}, set: {spec.group.domainName: corp}, refused: group is immutable, field: spec.group}
+  - {case: a person instead of the user, unset: [spec.userRef], set: {spec.user: {name: a, domainName: a}}, refused: "userRef, group and user are immutable", field: spec}
+  - {case: another person, stored: {spec.userRef: null, spec.user: {name: a, domainName: a}}, set: {spec.user.name: b}, refused: user is immutable, field: spec.user}
   - {case: another project, set: {spec.projectRef.name: other}, refused: projectRef is immutable; delete and re-create the KeystoneRoleAssignment to bind another project, field: spec.projectRef}
   - {case: another role, set: {spec.role: admin}, refused: role is immutable; delete and re-create the KeystoneRoleAssignment to assign another role, field: spec.role}
 

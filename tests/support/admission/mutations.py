@@ -27,6 +27,7 @@ SPECS: dict[str, list[Object]] = {
     "KeystoneRoleAssignment": [
         {**_REFS, "role": "a"},
         {"group": {"name": "a", "domainName": "a"}, "projectRef": {"name": "a"}, "role": "a"},
+        {"user": {"name": "a", "domainName": "a"}, "projectRef": {"name": "a"}, "role": "a"},
     ],
     "KeystoneApplicationCredential": [
         {

@@ -188,6 +188,8 @@ class FakeKeystone:
         row = self.rows[id_]
         if secret and self.passwords_refused:
             raise Refused(400, "The password does not match the requirements.")
+        if row.fields.get("immutable"):
+            raise Refused(403, "Cannot update immutable project. Set the `immutable` resource option to false first.")
         self._note("changes", id_, by)
         row.fields = self._checked(row.kind, {**row.fields, **fields}, id_)
         del self._failures[id_]

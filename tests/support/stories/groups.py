@@ -1,8 +1,12 @@
 """Two orders that give groups a role on one project, and an administrator who changes those groups."""
 
+from datetime import UTC, datetime, timedelta
+
 from activities.api.children.naming import CLAIMS, GRANT
-from activities.api.kubernetes.kinds import KEYSTONE_ROLE_ASSIGNMENT, KORC_DOMAIN, KORC_KEYSTONE_GROUP, LEASE
+from activities.api.kubernetes.kinds import KEYSTONE_ROLE_ASSIGNMENT, KORC_DOMAIN, KORC_KEYSTONE_GROUP, KORC_USER, LEASE
 from activities.api.orders.identity import OrderRef
+from activities.api.planes.plane_spec import parse_entry
+from activities.api.text.times import rfc3339
 from activities.kinds.keystoneroleassignment.checks import IS_OLDER
 from tests.support.fakes.keystone import SOMEBODY
 from tests.support.stories import left_out
@@ -32,6 +36,8 @@ class Groups(KeystoneStory):
 
     kind = KEYSTONE_ROLE_ASSIGNMENT
     orders = ("one", "two", "project")
+    noun = "group"
+    imported = (KORC_KEYSTONE_GROUP, "group")
 
     def __init__(self, korc: str, real: World | None = None) -> None:
         super().__init__(korc, real)
@@ -43,9 +49,9 @@ class Groups(KeystoneStory):
         self.add_group(GROUP["name"], self.corp)
 
     def add_group(self, name: str, domain: str) -> str:
-        id_ = self.keystone.add("Group", name, domainID=domain)
+        id_ = self.keystone.add(self.noun.title(), name, domainID=domain)
         ids = {"roleID": self.keystone.id_of("Role", "reader"), "projectID": self.keystone.id_of("Project", "admin")}
-        self.keystone.create("RoleAssignment", {**ids, "groupID": id_}, SOMEBODY)
+        self.keystone.create("RoleAssignment", {**ids, f"{self.noun}ID": id_}, SOMEBODY)
         return id_
 
     def ref(self, name: str) -> OrderRef:
@@ -71,10 +77,10 @@ class Groups(KeystoneStory):
     def granted(self) -> list[str]:
         """The ids of the groups to which an order has given the role."""
         rows = [self.keystone.rows[id_] for id_ in self.keystone.list("RoleAssignment", {"roleID": self.member})]
-        return [row.fields["groupID"] for row in rows if row.maker != SOMEBODY]
+        return [row.fields[f"{self.noun}ID"] for row in rows if row.maker != SOMEBODY]
 
     def is_renamed(self) -> bool:
-        return bool(self.keystone.list("Group", {"name": RENAMED["name"], "domainID": self.corp}))
+        return bool(self.keystone.list(self.noun.title(), {"name": RENAMED["name"], "domainID": self.corp}))
 
     # -- events -----------------------------------------------------------------------------------------------------
 
@@ -96,7 +102,7 @@ class Groups(KeystoneStory):
 
     @event("the first order's import of the {} is deleted", "group", "domain")
     async def import_is_deleted(self, suffix: str) -> None:
-        kind = KORC_KEYSTONE_GROUP if suffix == "group" else KORC_DOMAIN
+        kind, suffix = self.imported if suffix == "group" else (KORC_DOMAIN, suffix)
         name = prefix(self.ref("one")) + suffix
         if live := await self.admin.get(kind, self.plane, name):
             await self.admin.delete(kind, self.plane, name, live["metadata"]["uid"])
@@ -111,14 +117,14 @@ class Groups(KeystoneStory):
 
     @event("the administrator deletes the group")
     async def group_is_deleted(self) -> None:
-        for id_ in self.keystone.list("Group", {"name": GROUP["name"], "domainID": self.corp}):
+        for id_ in self.keystone.list(self.noun.title(), {"name": GROUP["name"], "domainID": self.corp}):
             self.keystone.remove(id_)
             self.changed = True
 
     @event("the administrator renames the group", weight=3)
     async def group_is_renamed(self) -> None:
         if not self.is_renamed():
-            for id_ in self.keystone.list("Group", {"name": GROUP["name"], "domainID": self.corp}):
+            for id_ in self.keystone.list(self.noun.title(), {"name": GROUP["name"], "domainID": self.corp}):
                 self.keystone.rows[id_].fields["name"] = RENAMED["name"]
 
     @event("the Leases of the grants are missing, as after an upgrade")
@@ -128,7 +134,7 @@ class Groups(KeystoneStory):
     @event("the administrator creates the group in {}", "corp", "Default")
     async def group_is_created(self, domain: str) -> None:
         domain_id = self.keystone.id_of("Domain", domain)
-        if not self.keystone.list("Group", {"name": GROUP["name"], "domainID": domain_id}):
+        if not self.keystone.list(self.noun.title(), {"name": GROUP["name"], "domainID": domain_id}):
             self.add_group(GROUP["name"], domain_id)
 
     async def heals(self) -> None:
@@ -149,7 +155,9 @@ class Groups(KeystoneStory):
         for name in ("one", "two"):
             live = await self.find(name)
             if live and ready(live) and not self.changed:
-                assert live["status"]["groupID"] in self.granted(), f"{name!r} is Ready, and its group lacks the role"
+                assert live["status"][f"{self.noun}ID"] in self.granted(), (
+                    f"{name!r} is Ready, and its group lacks the role"
+                )
 
     async def is_served_again(self, ref: OrderRef) -> None:
         """A restored or replaced order can be younger than its duplicate, which then has to be Ready in its place."""
@@ -158,3 +166,40 @@ class Groups(KeystoneStory):
             if IS_OLDER in conditions["Ready"]["message"]:
                 ref = self.ref("two" if ref.name == "one" else "one")
         await super().is_served_again(ref)
+
+
+class People(Groups):
+    """The same events with people in the place of groups. The one who is not allowed is the ControlPlane's admin."""
+
+    noun = "user"
+    imported = (KORC_USER, "person")
+
+    def __init__(self, korc: str, real: World | None = None) -> None:
+        super().__init__(korc, real)
+        self.admins = self.keystone.id_of("User", "admin")
+        self.entry = {"namespace": self.tenant, "allowedRoles": ["member"]}
+
+    async def allow(self, *people: dict[str, str]) -> None:
+        self.entry["allowedUserDomains"] = sorted({person.get("domainName", "Default") for person in people})
+        await self.edit_plane(namespaceAssignments=[self.entry])
+
+    async def place(self, name: str, person: dict[str, str] = GROUP) -> None:
+        user = {"domainName": "Default", **({"name": "ADMÍN"} if person["name"] == "admins" else person)}
+        await self.order(self.ref(name), user=user, projectRef={"name": "project"}, role="member")
+
+    @event("the end date is set to {}", "yesterday", "next month", weight=3)
+    async def date_is_set(self, when: str) -> None:
+        date = datetime.now(UTC) + timedelta(days=-1 if when == "yesterday" else 30)
+        self.entry["expiresAt"] = rfc3339(date)
+        await self.edit_plane(namespaceAssignments=[self.entry])
+        await self.revocations.apply_end_date(parse_entry(self.entry))
+
+    @event("the revocation is undone", weight=2)
+    async def is_given_back(self) -> None:
+        """The command fails while the date has passed."""
+        if not parse_entry(self.entry).has_expired(datetime.now(UTC)):
+            await super().is_given_back()
+
+    async def heals(self) -> None:
+        self.entry.pop("expiresAt", None)
+        await super().heals()

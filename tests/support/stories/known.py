@@ -8,7 +8,7 @@ from tests.support import clock
 from tests.support.fakes.rules import V2_6, V3, VERSIONS
 from tests.support.stories.databases import Databases
 from tests.support.stories.entries import Entries
-from tests.support.stories.groups import Groups
+from tests.support.stories.groups import Groups, People
 from tests.support.stories.intruders import INTRUDED
 from tests.support.stories.left_out import LeftOut
 from tests.support.stories.planes import EditedPlane
@@ -29,6 +29,7 @@ KINDS: dict[type[Story], int] = {
     Services: 30,
     Tenants: 15,
     Groups: 10,
+    People: 10,
     Sharing: 10,
     Vhosts: 40,
     Entries: 20,

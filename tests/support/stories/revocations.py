@@ -10,8 +10,10 @@ from datetime import UTC, datetime
 from typing import TYPE_CHECKING
 
 from activities.api.kubernetes.kinds import LEASE
+from activities.api.planes.plane_spec import NamespaceAssignment
 from activities.api.revoke.request import RevokePhase, RevokeRequest, lease_name
 from activities.revoke.contract import LeaseRef
+from activities.revoke.end_dates import next_request
 from activities.revoke.steps import RevokeEnforcer, RevokePassRunner
 from tests.support.registry import REGISTRY
 from tests.support.stories import left_out
@@ -54,6 +56,18 @@ class Revocations:
         request = RevokeRequest(
             plane_namespace=story.plane, namespace=story.tenant, undo=undo, since=since, requested=now
         )
+        await self._write(request, before)
+
+    async def apply_end_date(self, entry: NamespaceAssignment) -> None:
+        """Does what the watcher does for the tenant's entry."""
+        await asyncio.sleep(0.01)
+        before, now = await self.recorded(), datetime.now(UTC)
+        blank = RevokeRequest(plane_namespace=self.story.plane, namespace=self.story.tenant, since=now, requested=now)
+        if request := next_request(blank, [entry], before):
+            await self._write(request, before)
+
+    async def _write(self, request: RevokeRequest, before: RevokeRequest | None) -> None:
+        story, undo = self.story, request.undo
         if before is None:
             await story.admin.create(LEASE, request.lease())
         else:

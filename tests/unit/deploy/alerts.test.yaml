@@ -84,6 +84,7 @@ tests:
       - {eval_time: 50m, alertname: C5C3ChildrenWithoutOrder, exp_alerts: []}
       - {eval_time: 3m, alertname: C5C3OrphansNotRevoked, exp_alerts: []}
       - {eval_time: 3m, alertname: C5C3OrphansAboutToBeRevoked, exp_alerts: []}
+      - {eval_time: 50m, alertname: C5C3AssignmentEndsSoon, exp_alerts: []}
       - {eval_time: 50m, alertname: C5C3PodNotEvicted, exp_alerts: []}
       - {eval_time: 50m, alertname: C5C3OpenBaoUnreachable, exp_alerts: []}
       - {eval_time: 50m, alertname: C5C3ErrorRateHigh, exp_alerts: []}
@@ -229,6 +230,7 @@ tests:
       - {series: 'c5c3_unevicted_pod{order="MariaDBDatabase:shop/db",workload_pod="web-0"}', values: 1x60}
       - {series: 'c5c3_namespaces_with_unrevoked_orphans{cluster="edge"}', values: 4x60}
       - {series: 'c5c3_namespaces_with_pending_orphans{cluster="lab"}', values: 2x60}
+      - {series: 'c5c3_assignment_end_timestamp_seconds{assignment="bio@edge"}', values: 1806530400x60}
       - {series: 'c5c3_orders{kind="MariaDBDatabase",reason="CredentialRefreshOverdue"}', values: 3x60}
       - {series: 'c5c3_children_without_order{kind="Project"}', values: 0x60}
       - {series: 'c5c3_openbao_request_duration_seconds_count{method="POST",code="none"}', values: 0+2x60}
@@ -246,6 +248,14 @@ tests:
               description: A signal to an order's workflow has been pending for 4m 0s. The watcher keeps retrying, but changes to orders are not reconciled until Temporal accepts the signals.
               runbook_url: docs/runbook.md#c5c3ringsnottaken
       - {eval_time: 2m, alertname: C5C3RingsNotTaken, exp_alerts: []}
+      - eval_time: 4m
+        alertname: C5C3AssignmentEndsSoon
+        exp_alerts:
+          - exp_labels: {severity: warning, assignment: bio@edge}
+            exp_annotations:
+              summary: The access of bio@edge ends at 2027-03-31 22:00:00 +0000 UTC.
+              description: Its namespace assignment has an expiresAt within 14 days. The operator then revokes the access, and deletes nothing.
+              runbook_url: docs/runbook.md#c5c3assignmentendssoon
       - eval_time: 6m
         alertname: C5C3StreamStale
         exp_alerts:

@@ -57,7 +57,8 @@ def users_of(owned_children: Sequence[OwnedChild], children: Sequence[OwnedChild
     children  all children, in which the user of a credential is looked up
     """
     ids = _keystone_ids(children)
-    users = {owned.child.status.id for owned in owned_children if owned.child.kind == kinds.KORC_USER}
+    own = (owned.child for owned in owned_children if not korc.is_subject(owned.child))
+    users = {child.status.id for child in own if child.kind == kinds.KORC_USER}
     return users | {
         _user_of(owned, ids) for owned in owned_children if owned.child.kind == kinds.KORC_APPLICATION_CREDENTIAL
     }

@@ -15,7 +15,7 @@ from activities.api.specs.keystoneservice import KeystoneServiceSpec
 from activities.keystone import korc, messages
 from activities.keystone.children import adoption
 from activities.keystone.lookups.findings import OPTIONS, expected_values
-from activities.keystone.projects import allowed_existing_projects
+from activities.keystone.projects import allowed_existing_projects, tagged_owner
 from activities.kinds.registry import ORDER_KINDS
 from activities.revoke.cutoffs.keystone_decisions import is_created_by_order
 from worker.cli.audit import access, unread
@@ -52,20 +52,21 @@ def is_existing_project(owned: OwnedChild) -> bool:
 
 
 def grants_nothing(owned: OwnedChild) -> bool:
-    """True for the import of a role, group or domain, and for that of the service in a credential's access rule."""
+    """True for the import of a role, group, person or domain, or of the service in a credential's access rule."""
     if owned.child.kind == kinds.KORC_SERVICE:
         return owned.ref.kind == kinds.KEYSTONE_APPLICATION_CREDENTIAL.kind
-    return owned.child.kind in BY_NAME
+    return owned.child.kind in BY_NAME or korc.is_subject(owned.child)
 
 
 def imports_by_name(children: Sequence[OwnedChild]) -> Iterator[tuple[str, OwnedChild]]:
-    """Yields each import of a role, group or domain that has found its name, with the resource type."""
+    """Yields each import of a role, group, person or domain that has found its name, with the resource type."""
     for owned in children:
         if is_existing_project(owned):
             # Skip the imports for an existing project, because `moved_project` checks whether its domain was renamed.
             continue
-        if owned.child.kind in BY_NAME and owned.child.status.id and korc.import_filter(owned.child).get("name"):
-            yield BY_NAME[owned.child.kind], owned
+        resource_type = BY_NAME.get(owned.child.kind, "user" if korc.is_subject(owned.child) else "")
+        if resource_type and owned.child.status.id and korc.import_filter(owned.child).get("name"):
+            yield resource_type, owned
 
 
 def find_renamed(children: Sequence[OwnedChild], state: KeystoneState) -> Iterator[AuditFinding]:
@@ -427,5 +428,7 @@ def _projects_without_order(
             "To order the project again, see docs/how-to/existing-projects.md. If it will not be ordered again:"
             f" openstack project set --remove-tag {quote(tags[0])} {id_}"
         )
-        text = f"project {row['name']!r} ({id_}) was created for an order, but no order uses it now"
+        owner = tagged_owner(row.get("tags") or ())
+        order = f"an order, in namespace {owner} according to its tag" if owner else "an order"
+        text = f"project {row['name']!r} ({id_}) was created for {order}, but no order uses it now"
         yield AuditFinding(problem=Problem.NO_ORDER, text=text, remedy=remedy, is_note=True)

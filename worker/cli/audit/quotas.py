@@ -112,8 +112,9 @@ def _advice_to_keep(plane: ControlPlane, project: ManagedProject, actual: Mappin
         exact = [*assign, f"{place}={','.join(entry.allowed_roles)}" if entry.allowed_roles else place]
         exact += ["--catalog-entries"] if entry.allow_catalog_entries else []
         exact += [f"--group={group.name}@{group.domain_name or plane.admin_domain}" for group in entry.allowed_groups]
+        exact += [f"--user-domain={domain}" for domain in entry.allowed_user_domains]
         for each in entry.allowed_projects:
             options = [f"--project={each.name}", f"--project-domain={each.domain_name}", f"--project-id={each.id}"]
-            commands.append([*assign, place, *options])
+            commands.append([*assign, place, *options, *(["--adopt-roles"] if each.adopt_roles else [])])
         commands.insert(0, exact)
     return "to keep the project's limits, run: " + " && ".join(f"{cli()} {shlex.join(words)}" for words in commands)

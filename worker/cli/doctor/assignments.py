@@ -2,8 +2,10 @@
 
 import difflib
 import re
+import shlex
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
+from datetime import UTC, datetime
 from shlex import quote
 from typing import NamedTuple
 
@@ -29,6 +31,7 @@ from activities.api.planes.plane_spec import (
 )
 from activities.api.planes.prefixes import is_prefix
 from activities.api.steps.decision import parse_child
+from activities.api.text.times import rfc3339
 from activities.clients.kube.cluster import Cluster, Object
 from activities.clients.kube.clusters import Clusters
 from activities.keystone import projects
@@ -199,6 +202,7 @@ def check_quotas(raw: Object) -> list[Check]:
     plane = parse_plane(raw)
     return [
         *_misspelled_limits(plane),
+        *_missing_classes(plane),
         *_unknown_endpoints(plane, raw.get("spec") or {}),
         *_missing_urls(plane),
         *_suspicious_urls(plane),
@@ -209,6 +213,8 @@ def _misspelled_limits(plane: ControlPlane) -> list[Check]:
     places: dict[tuple[str, str], list[str]] = defaultdict(list)
     for entry in plane.spec.namespace_assignments:
         fields = {f"projectQuotas.{name}": quotas for name, quotas in entry.project_quotas.items()}
+        if entry.class_quotas:
+            fields[f"spec.quotaClasses.{entry.quota_class}"] = entry.class_quotas
         for field, quotas in {"quotas": entry.quotas, **fields}.items():
             for service, limits in quotas.by_service.items():
                 for key in limits:
@@ -218,6 +224,39 @@ def _misspelled_limits(plane: ControlPlane) -> list[Check]:
     return [
         warn(AREA, f"{plane.key}: the field {path} of {join_truncated(where)} {effect}", f"did you mean {meant}?")
         for (path, meant), where in places.items()
+    ]
+
+
+def _missing_classes(plane: ControlPlane) -> list[Check]:
+    places: dict[str, list[str]] = defaultdict(list)
+    for entry in _effective_entries(plane):
+        if entry.lacks_class:
+            places[entry.quota_class].append(qualified_namespace(*entry.place))
+    return [
+        fail(
+            AREA,
+            f"{plane.key}: the quotas of {join_truncated(where)} are not set, because there is no valid class {name!r}",
+            "add that class to spec.quotaClasses, or correct quotaClass in these entries",
+        )
+        for name, where in places.items()
+    ]
+
+
+def check_end_dates(plane: ControlPlane) -> list[Check]:
+    """Warns about the end dates that are near, and about those that a pause keeps from taking effect."""
+    now = datetime.now(UTC)
+    places: dict[datetime, list[str]] = defaultdict(list)
+    for entry in _effective_entries(plane):
+        if entry.expires_at and (entry.expires_soon(now) or (plane.paused and entry.has_expired(now))):
+            places[entry.expires_at].append(qualified_namespace(*entry.place))
+    delay = ", once the ControlPlane is no longer paused" if plane.paused else ""
+    return [
+        warn(
+            AREA,
+            f"{plane.key}: the access of {join_truncated(where)} ends at {rfc3339(date)}{delay}",
+            f"to extend it, run `{cli()} plane assign {plane.key} {shlex.quote(where[0])} --expires DATE`",
+        )
+        for date, where in sorted(places.items())
     ]
 
 

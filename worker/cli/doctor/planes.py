@@ -83,6 +83,7 @@ async def _check_spec(plane: ControlPlane, raw: Object) -> list[Check]:
         *doctor_assignments.check_mistakes(plane),
         *doctor_assignments.check_spelling(raw),
         *doctor_assignments.check_quotas(raw),
+        *doctor_assignments.check_end_dates(plane),
     ]
 
 

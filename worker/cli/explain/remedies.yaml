@@ -251,6 +251,10 @@
           meaning: The quotas cannot be set or checked yet, because `ProjectReady` is not True.
           who: platform
           help: Look up the reason of the `ProjectReady` condition.
+        QuotaClassNotFound:
+          meaning: The namespace assignment names a quota class that the ControlPlane lacks. The project keeps its limits.
+          who: platform
+          help: Add the class to `spec.quotaClasses`, or correct `quotaClass` in the assignment.
         QuotaEndpointMissing:
           meaning: The ControlPlane has quotas for a service, but no URL for it in `spec.quotaEndpoints`.
           who: platform
@@ -408,9 +412,29 @@
           help: >-
             If `spec.group` is misspelled, delete the order and create it again. Otherwise, the platform team can allow
             the group with `c5c3-orders plane assign {plane} {place} --group NAME@DOMAIN`. That command replaces the
-            list, so it must repeat `--group` for each group that is already allowed. CobaltCore's ControlPlane CRD does
-            not support allowing groups.
+            list, so it must repeat `--group` for each group that is already allowed.
           frozen: true
+        UserNotAllowed:
+          meaning: >-
+            The ControlPlane does not allow this user's domain in this namespace, or the user is reserved or belongs to
+            an order. The order is frozen: nothing is created, rotated or repaired. If the role was already granted, it
+            is not revoked.
+          who: tenant
+          help: >-
+            For a KeystoneUser, use `spec.userRef`. If `spec.user` is misspelled, delete the order and create it again.
+            Otherwise, the platform team can allow the domain with `c5c3-orders plane assign {plane} {place}
+            --user-domain NAME`. That command replaces the list, so it must include each domain that is already allowed.
+          frozen: true
+        WaitingForAccount:
+          meaning: The person's account or its domain was not found in Keystone.
+          who: tenant
+          help: >-
+            Check the spelling of `spec.user`, and if it is wrong, delete the order and create it again. Otherwise, the
+            order resumes once the account exists, and LDAP responds.
+        UserNameMismatch:
+          meaning: Keystone's search has returned a user or domain whose name differs by more than capitalization.
+          who: tenant
+          help: Delete the order. If the message names the intended account, use that exact spelling in a new order.
         WaitingForGroup:
           meaning: The group or its domain was not found in Keystone.
           who: platform

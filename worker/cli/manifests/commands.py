@@ -209,6 +209,13 @@ def new() -> None:
             metavar="NAME[@DOMAIN]",
             help="A Keystone group that also gets the roles. Repeatable.",
         ),
+        Option(
+            ["--user", "people"],
+            type=arguments.person_name,
+            multiple=True,
+            metavar="NAME@DOMAIN",
+            help="A person's existing account that also gets the roles. Repeatable.",
+        ),
         *verbs.CLUSTER,
     ],
 )
@@ -252,6 +259,7 @@ def _team(
     given["namespace"] = given["namespace"] or given["name"]
     given["roles"] = roles_of(given["roles"])
     given["groups"] = list(dict.fromkeys(given["groups"]))
+    given["people"] = list(dict.fromkeys(given["people"]))
     from worker.cli.manifests import team
 
     click.echo(team.manifests(project={key: value for key, value in fields.items() if value}, **given), nl=False)

@@ -24,13 +24,14 @@ def manifests(
     project: Object,
     roles: Sequence[str],
     groups: Sequence[GroupName],
+    people: Sequence[GroupName],
     with_namespace: bool,
     protect: bool,
     kubeconfig: Path | None,
     context: str | None,
 ) -> str:
     """Returns the YAML. Raises CommandError."""
-    orders = orders_of(name, namespace, plane, project, roles, groups)
+    orders = orders_of(name, namespace, plane, project, roles, groups, people)
     return printing.orders_yaml(orders, kubeconfig, context, with_namespace=with_namespace, protect=protect)
 
 
@@ -41,6 +42,7 @@ def orders_of(
     project: Object,
     roles: Sequence[str],
     groups: Sequence[GroupName] = (),
+    people: Sequence[GroupName] = (),
 ) -> list[Object]:
     """Returns the team's orders, each after those that it needs. Raises CommandError.
 
@@ -64,13 +66,11 @@ def orders_of(
             order(kinds.KEYSTONE_ROLE_ASSIGNMENT, _join_as_object_name(user, role), {**as_user, "role": role})
         )
     orders.append(order(kinds.KEYSTONE_APPLICATION_CREDENTIAL, name, {**as_user, "secret": {"cloudName": name}}))
-    for group in groups:
-        named = {"name": group.name, "domainName": group.domain} if group.domain else {"name": group.name}
+    for field, subject in (*(("group", group) for group in groups), *(("user", person) for person in people)):
+        named = {"name": subject.name, "domainName": subject.domain} if subject.domain else {"name": subject.name}
         for role in roles:
-            spec = {"group": named, "projectRef": {"name": name}, "role": role}
-            orders.append(
-                order(kinds.KEYSTONE_ROLE_ASSIGNMENT, _join_as_object_name(name, group.name, group.domain, role), spec)
-            )
+            spec = {field: named, "projectRef": {"name": name}, "role": role}
+            orders.append(order(kinds.KEYSTONE_ROLE_ASSIGNMENT, _join_as_object_name(name, *subject, role), spec))
     _check_names(orders)
     return orders
 
@@ -91,6 +91,7 @@ def _check_names(orders: Sequence[Object]) -> None:
             )
         if (kind, name) in seen:
             raise CommandError(
-                f"two {kind}s would be called {name}. Omit one --role or --group, and add that order manually", 2
+                f"two {kind}s would be called {name}. Omit one --role, --group or --user, and add that order manually",
+                2,
             )
         seen.add((kind, name))

@@ -46,3 +46,12 @@ def error_fields(message: str, exit_code: int) -> dict[str, object]:
 def print_stderr(text: str) -> None:
     """Prints an error, a warning or a note on stderr."""
     print(on_one_line(text), file=sys.stderr)
+
+
+def confirm() -> None:
+    """Asks whether to continue. Raises CommandError unless the user agrees."""
+    if not sys.stdin.isatty():
+        raise CommandError("nothing was changed, because confirmation requires a terminal. Add --yes", 2)
+    print("Continue? [y/N] ", end="", file=sys.stderr, flush=True)
+    if sys.stdin.readline().strip().lower() not in ("y", "yes"):
+        raise CommandError("nothing was changed")

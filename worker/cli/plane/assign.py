@@ -6,6 +6,7 @@ import re
 import shlex
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
+from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -16,9 +17,11 @@ from activities.api.children.naming import keystone_name_key
 from activities.api.kubernetes.kinds import CONTROL_PLANE, LEASE, NAMESPACE
 from activities.api.kubernetes.meta import Model
 from activities.api.planes.controlplane import MOST_NAMESPACES, ControlPlane, parse_plane
+from activities.api.planes.plane_spec import Quotas, parse_quota_classes
 from activities.api.planes.prefixes import is_prefix
 from activities.api.revoke import request as revoke_requests
 from activities.api.text.commands import on_one_line
+from activities.api.text.times import rfc3339
 from activities.clients.errors import ClusterError, Conflict
 from activities.clients.kube.cluster import Cluster, Object
 from activities.keystone.children.adoption import is_order_tag
@@ -32,7 +35,7 @@ from worker.cli.commands import checked_settings, run_connected
 from worker.cli.keystone import stored_credential
 from worker.cli.keystone.lists import KeystoneLister, KeystoneRequestError, Row
 from worker.cli.output import show
-from worker.cli.output.errors import CommandError, print_stderr
+from worker.cli.output.errors import CommandError, confirm, print_stderr
 from worker.cli.output.names import join_truncated, qualified_namespace
 from worker.cli.output.suggestions import cli, kubectl, with_cluster_options
 from worker.cli.plane import live, quota_endpoints, roles
@@ -109,6 +112,9 @@ _COBALTCORES_LIMIT = 32
 _OUR_FIELDS = {
     "allowedGroups": "allow a group",
     "allowedProjects": "allow a project",
+    "allowedUserDomains": "allow a user domain",
+    "projectTags": "tag projects",
+    "expiresAt": "set an end date",
     "quotas": "manage quotas",
     "projectQuotas": "manage quotas",
     "retainProjects": "retain projects",
@@ -182,8 +188,15 @@ async def assign(
     catalog_entries: bool | None,
     retain_projects: bool | None,
     any_role: bool,
+    yes: bool,
 ) -> tuple[EditResult, list[str]]:
-    before = parse_plane(await _read(target))
+    raw = await _read(target)
+    before = parse_plane(raw)
+    now = rfc3339(datetime.now(UTC))
+    if (ending := [entry for entry in entries if "" < entry.expires <= now]) and not (yes or target.dry_run):
+        places = join_truncated([qualified_namespace(entry.namespace, entry.cluster) for entry in ending])
+        print_stderr(f"{ending[0].expires} has passed, so this revokes the access of {places} now. No data is deleted.")
+        confirm()
     if not any_role:
         await roles.check(target.management, before, entries)
     project_names = list(dict.fromkeys(project for entry in entries for project in entry.projects))
@@ -196,7 +209,10 @@ async def assign(
         editor.allow_services(allow_services)
         editor.add_endpoints(urls)
 
-    services = list(dict.fromkeys(quota.service for entry in entries for quota in entry.quotas))
+    services = [quota.service for entry in entries for quota in entry.quotas]
+    classes = parse_quota_classes(raw.get("spec") or {})
+    services += [name for entry in entries for name in classes.get(entry.quota_class, Quotas()).by_service]
+    services = list(dict.fromkeys(services))
     if services:
         # Try the edit first, so that a CRD without quotas stores no entry without them, and gets no advice on URLs.
         await _apply_edit(target._replace(dry_run=True), partial(edit, {}))
@@ -258,8 +274,26 @@ async def unassign(
     after = parse_plane(plane)
     remaining = [*_remaining_services(after, [*namespaces, *withdraw_services]), *_mistake_warnings(after, entries)]
     remaining += [f"warning: {text}" for text in AssignmentEditor.from_plane(plane).left_under_prefix(entries)]
+    remaining += await _revoked_places(target, [entry._replace(expires="") for entry in entries if entry.expires])
     remaining += [f"warning: there was no {name} to remove" for name in absent]
     return edit_result, [*_consequence_notes(edit_result), *remaining, *_managing_tool_warning(edit_result, plane)]
+
+
+async def update_class(
+    target: _EditTarget, *, quota_class: str, limits: Sequence[Quota], removed: Sequence[Quota], remove_class: bool
+) -> tuple[EditResult, list[str]]:
+    def edit(urls: dict[str, str], editor: AssignmentEditor) -> None:
+        editor.edit_class(quota_class, limits, () if remove_class else removed)
+        editor.add_endpoints(urls)
+
+    _, raw = await _apply_edit(target._replace(dry_run=True), partial(edit, {}))
+    plane = parse_plane(raw)
+    services = list(dict.fromkeys(quota.service for quota in limits))
+    missing = [service for service in services if not getattr(plane.spec.quota_endpoints, service)]
+    urls = await quota_endpoints.look_up(target.management, plane, missing)
+    edit_result, raw = await _apply_edit(target, partial(edit, urls))
+    notes = [*quota_endpoints.plaintext_warnings(parse_plane(raw), services), *_consequence_notes(edit_result)]
+    return edit_result, [*notes, *_managing_tool_warning(edit_result, raw)]
 
 
 async def _read(target: _EditTarget) -> Object:
@@ -287,6 +321,8 @@ async def _apply_edit(target: _EditTarget, edit: Callable[[AssignmentEditor], No
                 raise _dropped_field_error(target, field, purpose)
         if editor.endpoints and not stored.endpoints:
             raise _dropped_field_error(target, "quotaEndpoints", _OUR_FIELDS["quotas"])
+        if editor.classes and not stored.classes:
+            raise _dropped_field_error(target, "quotaClasses", _OUR_FIELDS["quotas"])
         if stored != editor:
             raise CommandError(
                 f"the cluster did not store the change to {key}: the ControlPlane CRD may lack the field"
@@ -355,7 +391,7 @@ def _replaced_roles(plane: ControlPlane, assignments: Sequence[Assignment]) -> l
 
 async def _revoked_places(target: _EditTarget, assignments: Sequence[Assignment]) -> list[str]:
     """Warns about each of these namespaces whose access is revoked, if the user may list the revocations."""
-    places = {(assignment.namespace, assignment.cluster) for assignment in assignments}
+    places = {(assignment.namespace, assignment.cluster): assignment.expires for assignment in assignments}
     with suppress(ClusterError):
         leases = (await target.management.list(LEASE, target.namespace, labels=revoke_requests.LABELS))["items"]
         return [
@@ -364,6 +400,8 @@ async def _revoked_places(target: _EditTarget, assignments: Sequence[Assignment]
             " restores it, also for earlier orders"
             for each in map(revoke_requests.RevokeRequest.parse, leases)
             if each and not (each.undo or each.order) and (each.namespace, each.cluster) in places
+            # The end date decides on the access that an earlier one has revoked.
+            if not (each.expired_at and places[each.namespace, each.cluster])
         ]
     return []
 
@@ -437,6 +475,8 @@ def _consequence_notes(edit_result: EditResult) -> list[str]:
         )
     if any(change.removed_groups for change in edit_result.changes):
         notes.append(f"Orders for a removed group report GroupNotAllowed. Existing role assignments remain. {_REVOKE}")
+    if any(change.removed_user_domains for change in edit_result.changes):
+        notes.append(f"Orders for users of a removed domain report UserNotAllowed. Their roles remain. {_REVOKE}")
     if any(change.removed_projects for change in edit_result.changes):
         notes.append(
             "The order for a removed project is frozen, as are the orders that refer to it. Their roles remain until"

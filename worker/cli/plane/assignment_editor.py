@@ -9,16 +9,19 @@ from typing import Any
 
 from activities.api.children.naming import keystone_name_key
 from activities.api.kubernetes.meta import Model
+from activities.api.orders.conditions import replacement_patch
 from activities.api.planes.controlplane import DEFAULT_DOMAIN
+from activities.api.planes.plane_spec import parse_quota_classes
 from activities.api.planes.prefixes import matching_entry_names
-from worker.cli.arguments import Assignment, GroupName, ProjectName
+from worker.cli.arguments import Assignment, GroupName, ProjectName, Quota
 from worker.cli.output.errors import CommandError
-from worker.cli.output.names import qualified_namespace
+from worker.cli.output.names import join_truncated, qualified_namespace
+from worker.cli.output.suggestions import cli
 from worker.cli.plane import entry_quotas
 
 Entry = dict[str, Any]
 
-_INHERITED = ("quotas", "retainProjects")
+_INHERITED = ("quotas", "quotaClass", "projectTags", "expiresAt", "retainProjects")
 """The fields that a new entry copies from the prefix that it overrides, because they limit or protect its projects."""
 
 
@@ -47,6 +50,7 @@ class Change(Model):
     effect: EditEffect
     removed_roles: tuple[str, ...] = ()
     removed_groups: tuple[str, ...] = ()
+    removed_user_domains: tuple[str, ...] = ()
     removed_projects: tuple[str, ...] = ()
     removed_quotas: tuple[str, ...] = ()
     changed_quotas: tuple[str, ...] = ()
@@ -63,6 +67,7 @@ class AssignmentEditor:
     domain     its domain, which is also that of a group or project without one
     namespace  its own namespace
     endpoints  its `quotaEndpoints`
+    classes    its `quotaClasses`
     changes    what each edit has done so far
     """
 
@@ -71,6 +76,7 @@ class AssignmentEditor:
     domain: str = DEFAULT_DOMAIN
     namespace: str = field(default="", compare=False)
     endpoints: dict[str, Any] = field(default_factory=dict)
+    classes: dict[str, Any] = field(default_factory=dict)
     changes: list[Change] = field(default_factory=list, compare=False)
 
     @classmethod
@@ -82,11 +88,17 @@ class AssignmentEditor:
         services = list(registrations.get("allowedNamespaces") or [])
         namespace = plane.get("metadata", {}).get("namespace", "")
         endpoints = dict(spec.get("quotaEndpoints") or {})
-        return cls(entries, services, admin.get("domainName") or DEFAULT_DOMAIN, namespace, endpoints)
+        classes = deepcopy(spec.get("quotaClasses") or {})
+        return cls(entries, services, admin.get("domainName") or DEFAULT_DOMAIN, namespace, endpoints, classes)
 
     @property
     def assignments(self) -> list[Assignment]:
         return [Assignment(entry["namespace"], _cluster(entry), tuple(_roles(entry))) for entry in self.entries]
+
+    @property
+    def end_dates(self) -> dict[tuple[str, str], str]:
+        """The `expiresAt` of each entry, by its namespace and cluster."""
+        return {(entry["namespace"], _cluster(entry)): entry.get("expiresAt", "") for entry in reversed(self.entries)}
 
     def has_entry(self, assignment: Assignment) -> bool:
         return self._first_matching_entry(assignment) is not None
@@ -109,11 +121,46 @@ class AssignmentEditor:
             spec["korc"] = {"serviceRegistrations": {"allowedNamespaces": self.services}}
         if added := {service: url for service, url in self.endpoints.items() if service not in before.endpoints}:
             spec["quotaEndpoints"] = added
+        if self.classes != before.classes:
+            spec["quotaClasses"] = replacement_patch(before.classes, self.classes)
         return spec
 
     def add_endpoints(self, urls: Mapping[str, str]) -> None:
         """Adds the URLs of the services that have none yet."""
         self.endpoints = {**urls, **self.endpoints}
+
+    def edit_class(self, name: str, limits: Sequence[Quota], removed: Sequence[Quota]) -> None:
+        """Creates or changes a quota class. Without any quota to set or remove, it removes the class."""
+        users = [_qualified_namespace(entry) for entry in self.entries if entry.get("quotaClass") == name]
+        if not limits and name not in self.classes:
+            raise self._unknown_class(name)
+        if not (limits or removed) and users:
+            raise CommandError(f"nothing was changed, because the class {name!r} is in use by {join_truncated(users)}")
+        subject = Assignment(f"quota class {name}", "", ())
+        before = {"quotas": self.classes.get(name) or {}}
+        after = deepcopy(before)
+        entry_quotas.add(after, subject._replace(quotas=tuple(limits)))
+        entry_quotas.remove(after, subject._replace(quotas=tuple(removed)))
+        if not (limits or removed):
+            del self.classes[name]
+            self._record_change(subject, EditEffect.CHANGED, "removed")
+            return
+        self.classes[name] = after.get("quotas", {})
+        quotas = " and ".join(entry_quotas.describe(after)) or "no quotas"
+        text = f"{quotas}, for {join_truncated(users) or 'no assignment yet'}"
+        if after == before:
+            self._record_change(subject, EditEffect.NONE, f"unchanged, with {text}")
+        else:
+            differences = entry_quotas.differences({"namespace": "", **before}, {"namespace": "", **after}, self.domain)
+            effects = _quota_effects(differences) if users else {}
+            self._record_change(subject, EditEffect.CHANGED, f"now has {text}", **effects)
+
+    def _unknown_class(self, name: str) -> CommandError:
+        known = ", ".join(sorted(self.classes)) or "none"
+        return CommandError(
+            f"nothing was changed, because the ControlPlane has no quota class {name!r}. Its classes: {known}. To"
+            f" create one, use `{cli()} plane update` with --quota-class and --quota"
+        )
 
     def assign(
         self,
@@ -125,8 +172,9 @@ class AssignmentEditor:
     ) -> None:
         """Adds an entry for each assignment, or changes the existing entry.
 
-        Roles, groups and switches that are given replace those of the entry. Those that are not given stay. Projects
-        are added, and need their domains and ids. Quotas are added or changed.
+        Roles, groups, user domains and single values that are given replace those of the entry. Those that are not
+        given stay. Tags and projects are added, and the projects need their domains and ids. Quotas are added or
+        changed.
 
         ids_given  the user has named the projects' ids, so a project may replace another of the same name
         """
@@ -141,7 +189,16 @@ class AssignmentEditor:
             for project in assignment.projects:
                 if not ids_given:
                     _reject_same_name_project(assignment, _projects(entry), project)
-                _add_project(entry, project)
+                _add_project(entry, project, adopt_roles=assignment.adopt_roles)
+            if assignment.quota_class and assignment.quota_class not in self.classes:
+                raise self._unknown_class(assignment.quota_class)
+            further = {
+                "allowedUserDomains": list(assignment.user_domains),
+                "projectTags": list(dict.fromkeys([*entry.get("projectTags", ()), *assignment.project_tags])),
+                "quotaClass": assignment.quota_class,
+                "expiresAt": assignment.expires,
+            }
+            entry |= {name: value for name, value in further.items() if value}
             entry_quotas.follow_projects(before or {}, entry, assignment, self.domain)
             entry_quotas.add(entry, assignment)
             for name, value in (("allowCatalogEntries", catalog_entries), ("retainProjects", retain_projects)):
@@ -155,7 +212,7 @@ class AssignmentEditor:
                 self._replace(assignment, before, entry)
 
     def unassign(self, assignments: Sequence[Assignment]) -> None:
-        """Removes every entry of each namespace, or only the roles, groups, projects and quotas that are named."""
+        """Removes every entry of each namespace, or only the parts that are named."""
         whole = [assignment for assignment in assignments if not assignment.has_parts]
         in_part = [assignment for assignment in assignments if assignment.has_parts]
         for assignment in (*_merge_assignments(whole), *_merge_assignments(in_part)):
@@ -171,7 +228,9 @@ class AssignmentEditor:
                 if kept != _allowed_groups(before):
                     entry["allowedGroups"] = [_group_fields(group) for group in kept]
                 for project in assignment.projects:
-                    _remove_project(entry, project._replace(domain=project.domain or self.domain))
+                    named = project._replace(domain=project.domain or self.domain)
+                    (_end_adoption if assignment.adopt_roles else _remove_project)(entry, named)
+                _remove_further_parts(entry, assignment)
                 entry_quotas.follow_projects(before, entry, assignment, self.domain)
                 entry_quotas.remove(entry, assignment)
                 self._replace(assignment, before, entry)
@@ -255,15 +314,17 @@ class AssignmentEditor:
         return {
             "removed_roles": [role for role in _roles(before) if role not in _roles(entry)],
             "removed_groups": list(map(str, self._groups_except(_allowed_groups(before), _allowed_groups(entry)))),
+            "removed_user_domains": [
+                name for name in before.get("allowedUserDomains", ()) if name not in entry.get("allowedUserDomains", ())
+            ],
             "removed_projects": [project.id for project in _projects(before) if project.id not in kept_ids],
             **self._effects_on_projects(before, entry),
         }
 
     def _effects_on_projects(self, before: Entry, entry: Entry) -> dict[str, Any]:
-        differences = entry_quotas.differences(before, entry, self.domain)
+        classes = parse_quota_classes({"quotaClasses": self.classes})
         return {
-            "removed_quotas": [each.name for each in differences if each.new is None],
-            "changed_quotas": [str(each) for each in differences if each.new is not None],
+            **_quota_effects(entry_quotas.differences(before, entry, self.domain, classes)),
             "ends_retention": bool(before.get("retainProjects") and not entry.get("retainProjects")),
         }
 
@@ -311,6 +372,13 @@ class AssignmentEditor:
         self.changes.append(change)
 
 
+def _quota_effects(differences: Sequence[entry_quotas.Difference]) -> dict[str, Any]:
+    return {
+        "removed_quotas": [each.name for each in differences if each.new is None],
+        "changed_quotas": [str(each) for each in differences if each.new is not None],
+    }
+
+
 def _merge_assignments(assignments: Iterable[Assignment]) -> list[Assignment]:
     """Returns one assignment for each namespace and cluster. A repeated one gets the parts of both."""
     merged: dict[tuple[str, str], Assignment] = {}
@@ -322,7 +390,10 @@ def _merge_assignments(assignments: Iterable[Assignment]) -> list[Assignment]:
         projects = tuple(dict.fromkeys(earlier.projects + assignment.projects))
         limits = tuple(dict.fromkeys(earlier.quotas + assignment.quotas))
         for_projects = tuple(dict.fromkeys(earlier.for_projects + assignment.for_projects))
-        merged[key] = Assignment(*key, roles, groups, projects, limits, for_projects)
+        # The further fields come from options, which apply to all assignments of one command.
+        merged[key] = assignment._replace(
+            roles=roles, groups=groups, projects=projects, quotas=limits, for_projects=for_projects
+        )
     return list(merged.values())
 
 
@@ -395,13 +466,35 @@ def _reject_addition_to_prefix(entry: Entry, prefix: Entry) -> None:
         )
 
 
-def _add_project(entry: Entry, project: ProjectName) -> None:
+def _add_project(entry: Entry, project: ProjectName, *, adopt_roles: bool) -> None:
     """Lists the project in the entry, in the place of its former name and of any other project with its name."""
-    if project in _projects(entry):
+    listed = entry.get("allowedProjects") or ()
+    had_adoption = any(fields.get("adoptRoles") and fields.get("id") == project.id for fields in listed)
+    if project in _projects(entry) and (had_adoption or not adopt_roles):
         return
     _remove_project(entry, project)
     others = [fields for fields in entry.get("allowedProjects") or () if _project(fields).id != project.id]
-    entry["allowedProjects"] = [*others, {"name": project.name, "domainName": project.domain, "id": project.id}]
+    added: Entry = {"name": project.name, "domainName": project.domain, "id": project.id}
+    entry["allowedProjects"] = [*others, {**added, "adoptRoles": True} if adopt_roles or had_adoption else added]
+
+
+def _end_adoption(entry: Entry, project: ProjectName) -> None:
+    if listed := deepcopy(entry.get("allowedProjects")):
+        for fields in listed:
+            if _same_name(_project(fields), project):
+                fields.pop("adoptRoles", None)
+        entry["allowedProjects"] = listed
+
+
+def _remove_further_parts(entry: Entry, assignment: Assignment) -> None:
+    for name, values in (("allowedUserDomains", assignment.user_domains), ("projectTags", assignment.project_tags)):
+        if kept := [value for value in entry.get(name, ()) if value not in values]:
+            entry[name] = kept
+        elif values:
+            entry.pop(name, None)
+    for name, is_named in (("quotaClass", assignment.quota_class), ("expiresAt", assignment.expires)):
+        if is_named:
+            entry.pop(name, None)
 
 
 def _remove_project(entry: Entry, project: ProjectName) -> None:
@@ -429,6 +522,14 @@ def _permissions(entry: Entry) -> list[str]:
         rights.append(f"the groups {', '.join(repr(str(group)) for group in groups)}")
     if projects := _projects(entry):
         rights.append(f"the projects {', '.join(f'{project} ({project.id})' for project in projects)}")
+    if adopting := [str(_project(fields)) for fields in entry.get("allowedProjects") or () if fields.get("adoptRoles")]:
+        rights.append(f"adoptRoles for {', '.join(adopting)}")
+    for name, noun in (("allowedUserDomains", "user domains"), ("projectTags", "project tags")):
+        if values := entry.get(name):
+            rights.append(f"the {noun} {', '.join(map(repr, values))}")
+    for name, noun in (("quotaClass", "quota class"), ("expiresAt", "end date")):
+        if value := entry.get(name):
+            rights.append(f"the {noun} {value}")
     if entry.get("allowCatalogEntries"):
         rights.append("catalog entries")
     if entry.get("retainProjects"):

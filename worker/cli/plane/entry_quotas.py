@@ -3,12 +3,12 @@
 A `project` argument is a name in `projectQuotas`. An empty one stands for the entry's own `quotas`.
 """
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from shlex import quote
 from typing import Any, NamedTuple
 
 from activities.api.children.naming import keystone_name_key
-from activities.api.planes.plane_spec import AllowedProject, NamespaceAssignment, QuotaValues, parse_entry
+from activities.api.planes.plane_spec import AllowedProject, NamespaceAssignment, Quotas, QuotaValues, parse_entry
 from activities.keystone.projects import allowed_project_named, quotas_of_project
 from worker.cli.arguments import QUOTA_SERVICES, Assignment, Quota
 from worker.cli.cluster import quota_keys
@@ -142,10 +142,12 @@ def follow_projects(before: Entry, entry: Entry, assignment: Assignment, admin_d
         _store(entry, kept.name, maps)
 
 
-def differences(before: Entry, after: Entry, admin_domain: str) -> list[Difference]:
+def differences(
+    before: Entry, after: Entry, admin_domain: str, classes: Mapping[str, Quotas] | None = None
+) -> list[Difference]:
     """Returns the limits that an edit changes or removes: the entry's own, and any others of single projects."""
-    old, new = map(parse_entry, (before, after))
-    shared = _compare(old.quotas.by_service, new.quotas.by_service)
+    old, new = parse_entry(before, classes), parse_entry(after, classes)
+    shared = _compare(old.shared_quotas.by_service, new.shared_quotas.by_service)
     found = [difference for difference in shared if difference.old is not None]
     for name, project_id in _projects_of((old, new), admin_domain):
         old_limits = quotas_of_project(old, name, project_id, existing=bool(project_id))

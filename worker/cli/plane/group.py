@@ -12,6 +12,14 @@ from worker.cli.arguments import Assignment, ProjectName
 from worker.cli.plane import quotas
 
 _ENTRY = "NAMESPACE[@CLUSTER][=ROLE,...]"
+_FURTHER_OPTIONS = {
+    "user_domains": "user-domain",
+    "project_tags": "project-tag",
+    "adopt_roles": "adopt-roles",
+    "quota_class": "quota-class",
+    "expires": "expires",
+}
+"""The options that set a field of `Assignment` directly, by that field."""
 _NAMESPACE = Option(
     ["-n", "--namespace"],
     type=arguments.object_name,
@@ -50,6 +58,18 @@ def _project_option(help_: str, parse: Callable[[str], str] = arguments.project_
 
 def _for_project_option(help_: str, parse: Callable[[str], str] = arguments.project_name) -> Option:
     return Option(["--for-project", "for_projects"], type=parse, multiple=True, metavar="NAME", help=help_)
+
+
+def _user_domain_option(help_: str) -> Option:
+    return Option(
+        ["--user-domain", "user_domains"], type=arguments.keystone_name, multiple=True, metavar="NAME", help=help_
+    )
+
+
+def _project_tag_option(help_: str) -> Option:
+    return Option(
+        ["--project-tag", "project_tags"], type=arguments.project_tag, multiple=True, metavar="TAG", help=help_
+    )
 
 
 @click.group("plane", cls=verbs.OrderedGroup)
@@ -123,28 +143,67 @@ def _init_plane(name: str, namespace: str | None, **given: Any) -> None:
             help="The CA certificates for Keystone. They replace the current ones.",
         ),
         Option(["--no-cacert"], is_flag=True, help="Remove the CA certificates, once Keystone uses a public CA."),
+        Option(
+            ["--quota-class"], type=arguments.object_name, metavar="NAME", help="The quota class to create or edit."
+        ),
+        Option(
+            ["--quota", "limits"],
+            type=quotas.parse_quota,
+            multiple=True,
+            metavar="SERVICE.KEY=LIMIT",
+            help="A quota to add to the class, or to change. Repeatable.",
+        ),
+        Option(
+            ["--remove-quota", "removed"],
+            type=quotas.parse_quota_name,
+            multiple=True,
+            metavar="SERVICE.KEY",
+            help="A quota to remove from the class. Repeatable.",
+        ),
+        Option(["--remove-class"], is_flag=True, help="Remove the class, which no assignment may use."),
         _DRY_RUN,
         *verbs.CLUSTER,
     ],
 )
 def _update(name: str, namespace: str | None, **given: Any) -> None:
-    """Change the admin credential, URL or CA of a live ControlPlane, and nothing else.
+    """Change the admin credential, URL or CA of a live ControlPlane, or one of its quota classes.
 
     --credential reads your credential as `openstack` does, from clouds.yaml or the OS_* variables, and tests it first.
 
     \b
     c5c3-orders plane update my-cloud/mine --credential --os-cloud admin
+    c5c3-orders plane update mine --quota-class small --quota compute.cores=20
     """
+    class_edit = {key: given.pop(key) for key in ("quota_class", "limits", "removed", "remove_class")}
+    if any(class_edit.values()):
+        _update_class(*_parse_plane_name(name, namespace), class_edit, given)
+        return
     if given["os_cloud"] and not given["new_credential"]:
         raise click.UsageError("--os-cloud needs --credential.")
     if given["no_cacert"] and given["cacert"] is not None:
         raise click.UsageError("--cacert and --no-cacert are mutually exclusive.")
     if not (given["new_credential"] or given["no_cacert"]) and given["auth_url"] is None and given["cacert"] is None:
-        raise click.UsageError("Specify what to change: --credential, --auth-url URL, --cacert FILE or --no-cacert.")
+        raise click.UsageError(
+            "Specify what to change: --credential, --auth-url URL, --cacert FILE, --no-cacert or --quota-class NAME."
+        )
     namespace, name = _parse_plane_name(name, namespace)
     from worker.cli.plane import update
 
     update.run(namespace=namespace, name=name, **given)
+
+
+def _update_class(namespace: str, name: str, edit: dict[str, Any], given: dict[str, Any]) -> None:
+    options = {key: given.pop(key) for key in ("dry_run", "kubeconfig", "context")}
+    if any(given.values()):
+        raise click.UsageError("Edit a quota class in a command of its own.")
+    if not edit["quota_class"] or bool(edit["limits"] or edit["removed"]) == edit["remove_class"]:
+        raise click.UsageError(
+            "Specify --quota-class NAME, with --quota or --remove-quota, or else with --remove-class."
+        )
+    quotas.reject_contradictions(edit["limits"])
+    from worker.cli.plane import assign
+
+    assign.run(assign.update_class, namespace=namespace, name=name, output="text", **options, **edit)
 
 
 def _edit_command(name: str, *options: Parameter) -> Callable[[Callable[..., None]], click.Command]:
@@ -166,6 +225,7 @@ def _edit_command(name: str, *options: Parameter) -> Callable[[Callable[..., Non
         "A Keystone group to which the namespaces may grant roles. DOMAIN defaults to the ControlPlane's domain."
         " Repeatable."
     ),
+    _user_domain_option("A domain to whose users the namespaces may grant roles. Repeatable."),
     _project_option("An existing project that the namespaces may use, in addition to their current ones. Repeatable."),
     _PROJECT_DOMAIN,
     Option(
@@ -174,6 +234,10 @@ def _edit_command(name: str, *options: Parameter) -> Callable[[Callable[..., Non
         metavar="ID",
         help="The ID of --project. Default: looked up in Keystone.",
     ),
+    Option(
+        ["--adopt-roles"], is_flag=True, help="Let orders take over the roles that allowed groups have on --project."
+    ),
+    Option(["--quota-class"], type=arguments.object_name, metavar="NAME", help="The class that gives the base quotas."),
     Option(
         ["--quota", "quotas"],
         type=quotas.parse_quota,
@@ -186,6 +250,14 @@ def _edit_command(name: str, *options: Parameter) -> Callable[[Callable[..., Non
         "Apply --quota only to this project, instead of the namespace's value. An existing project gets quotas only"
         " with this option. Repeatable."
     ),
+    _project_tag_option("A tag to add to each project that the namespaces create. Repeatable."),
+    Option(
+        ["--expires"],
+        type=arguments.end_date,
+        metavar="DATE",
+        help="When to revoke the namespaces' access. A plain date means the end of that day in UTC.",
+    ),
+    Option(["-y", "--yes"], is_flag=True, help="Do not ask for confirmation if --expires is in the past."),
     Option(
         ["--retain-projects/--no-retain-projects"],
         default=None,
@@ -202,19 +274,22 @@ def _edit_command(name: str, *options: Parameter) -> Callable[[Callable[..., Non
 def _assign(name: str, namespace: str | None, **given: Any) -> None:
     """Allow namespaces to order from a live ControlPlane.
 
-    Roles and groups that you specify replace those of an existing assignment, and are unchanged if you omit them.
-    Projects are added to the assignment. If a project was renamed, assign it under its new name.
+    Roles, groups and user domains that you specify replace those of an existing assignment, and are unchanged if you
+    omit them. Projects and tags are added to the assignment. If a project was renamed, assign it under its new name.
 
     --quota adds or changes one quota, and keeps the others. If the ControlPlane has no URL for the service yet, the
     command takes it from Keystone's catalog. The operator sends the admin's token to that URL.
 
     NAMESPACE can be a prefix, such as 'pr-*'. An entry with the exact name overrides it, as does a longer prefix. Such
-    an entry starts with the prefix's quotas and its --retain-projects.
+    an entry starts with the prefix's quotas, class, tags, end date and --retain-projects.
 
     \b
     c5c3-orders plane assign my-cloud/mine books=member --group staff@corp
     c5c3-orders plane assign my-cloud/mine books --project books
     c5c3-orders plane assign my-cloud/mine books --quota compute.cores=100
+    c5c3-orders plane assign my-cloud/mine bio=member --user-domain uni
+    c5c3-orders plane assign my-cloud/mine bio --quota-class small
+    c5c3-orders plane assign my-cloud/mine bio --expires 2027-03-31
     c5c3-orders plane assign my-cloud/mine 'pr-*=member'
     """
     if not (given["entries"] or given["allow_services"]):
@@ -237,11 +312,14 @@ def _assign(name: str, namespace: str | None, **given: Any) -> None:
 @_edit_command(
     "unassign",
     _group_option("A group to remove. The namespaces stay assigned. Repeatable."),
+    _user_domain_option("A user domain to remove. The namespaces stay assigned. Repeatable."),
     # Accept any name, so that an entry that no order can use can still be removed.
     _project_option(
         "An existing project to remove. The namespaces stay assigned. Repeatable.", arguments.keystone_name
     ),
     _PROJECT_DOMAIN,
+    Option(["--adopt-roles"], is_flag=True, help="Remove only adoptRoles from --project."),
+    Option(["--quota-class"], is_flag=True, help="Remove the quota class. OpenStack keeps the current limits."),
     Option(
         ["--quota", "quotas"],
         type=quotas.parse_quota_name,
@@ -253,6 +331,8 @@ def _assign(name: str, namespace: str | None, **given: Any) -> None:
         "Remove --quota, or else all quotas, from this project only. The namespace's values then apply. Repeatable.",
         arguments.keystone_name,
     ),
+    _project_tag_option("A tag to remove from the assignment and its projects. Repeatable."),
+    Option(["--expires"], is_flag=True, help="Remove the end date. Access that it has revoked stays revoked."),
     Option(
         ["--withdraw-services"],
         type=arguments.object_name,
@@ -263,7 +343,7 @@ def _assign(name: str, namespace: str | None, **given: Any) -> None:
     Option(["--fall-back-to-prefix"], is_flag=True, help="Remove an entry even if a prefix then allows the namespace."),
 )
 def _unassign(name: str, namespace: str | None, **given: Any) -> None:
-    """Remove namespaces, or only the named roles, groups, projects and quotas, from a live ControlPlane.
+    """Remove namespaces, or only the named parts of their assignments, from a live ControlPlane.
 
     The affected orders are frozen: they are no longer provisioned, rotated or repaired. Nothing is deleted or revoked.
     Removing a quota freezes no order.
@@ -284,16 +364,24 @@ def _with_parts(entries: Sequence[Assignment], given: dict[str, Any]) -> list[As
     """Returns the entries with the values of their options, such as --group, which it removes from `given`."""
     groups, names, limits, scope = (given.pop(key, ()) for key in ("groups", "projects", "quotas", "for_projects"))
     domain, id_ = (given.pop(key, None) or "" for key in ("project_domain", "project_id"))
-    for option, values in (("--group", groups), ("--project", names), ("--quota", limits), ("--for-project", scope)):
+    further = {key: value for key in _FURTHER_OPTIONS if (value := given.pop(key, None))}
+    options = {"group": groups, "project": names, "quota": limits, "for-project": scope}
+    options |= {_FURTHER_OPTIONS[key]: value for key, value in further.items()}
+    for option, values in options.items():
         if values and not entries:
-            raise click.UsageError(f"{option} needs a {_ENTRY}.")
+            raise click.UsageError(f"--{option} needs a {_ENTRY}.")
+    if "adopt_roles" in further and not names:
+        raise click.UsageError("--adopt-roles needs a --project.")
     if domain and not names:
         raise click.UsageError("--project-domain needs a --project.")
     if id_ and len(names) != 1:
         raise click.UsageError("--project-id needs exactly one --project.")
     quotas.reject_contradictions(limits)
     projects = tuple(ProjectName(name, domain, id_) for name in names)
-    return [entry._replace(groups=groups, projects=projects, quotas=limits, for_projects=scope) for entry in entries]
+    return [
+        entry._replace(groups=groups, projects=projects, quotas=limits, for_projects=scope, **further)
+        for entry in entries
+    ]
 
 
 def _parse_plane_name(text: str, namespace_flag: str | None) -> tuple[str, str]:

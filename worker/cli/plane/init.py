@@ -86,6 +86,8 @@ def manifests(
         plane["spec"]["korc"]["serviceRegistrations"] = {"allowedNamespaces": editor.services}
     if editor.entries:
         plane["spec"]["namespaceAssignments"] = editor.entries
+    if editor.classes:
+        plane["spec"]["quotaClasses"] = editor.classes
     urls = AssignmentEditor.from_plane(live or {}).endpoints
     if not no_quota_endpoints:
         parsed = parse_plane_without_entries({**plane, "spec": {**plane["spec"], "quotaEndpoints": urls}})
@@ -187,7 +189,10 @@ def _build_assignments(
     editor = (
         AssignmentEditor.from_plane(live) if keep and live else AssignmentEditor([], [], namespace=before.namespace)
     )
-    editor.assign(assign)
+    editor.classes = before.classes
+    # Keep each end date, because access would otherwise outlast it without a warning.
+    dates = {} if keep else before.end_dates
+    editor.assign([each._replace(expires=dates.get((each.namespace, each.cluster), "")) for each in assign])
     editor.allow_services(allow_services)
     for change in editor.changes:
         if change.effect is EditEffect.ASSIGNED and is_prefix(change.namespace):
@@ -209,10 +214,17 @@ def _build_assignments(
 def _warn_about_project_settings(live: AssignmentEditor) -> None:
     names = [qualified_namespace(each.namespace, each.cluster) for each in live.assignments]
     entries = dict(zip(names, live.entries, strict=True))
-    if places := [place for place, entry in entries.items() if entry_quotas.describe(entry)]:
+    if places := [place for place, entry in entries.items() if entry_quotas.describe(entry) or "quotaClass" in entry]:
         print_stderr(
             f"warning: applying this can remove the quotas of {join_truncated(places, _NAMED)}, so that new projects"
             " get the cloud's defaults. Add --keep-assigned to keep these quotas"
+        )
+    if places := [
+        place for place, entry in entries.items() if entry.get("projectTags") or entry.get("allowedUserDomains")
+    ]:
+        print_stderr(
+            f"warning: applying this can remove the projectTags and allowedUserDomains of"
+            f" {join_truncated(places, _NAMED)}. Add --keep-assigned to keep them"
         )
     if places := [place for place, entry in entries.items() if entry.get("retainProjects")]:
         print_stderr(

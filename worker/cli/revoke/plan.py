@@ -15,6 +15,7 @@ from activities.api.planes.controlplane import ControlPlane, parse_plane
 from activities.api.planes.prefixes import is_prefix, matching_entry_names
 from activities.api.revoke.request import NAMESPACE_LABEL, RevokeRequest
 from activities.api.steps.decision import parse_child
+from activities.api.text.times import rfc3339
 from activities.clients.errors import ClusterError, NotServed
 from activities.clients.kube.cluster import Cluster, Object
 from activities.clients.kube.clusters import BadKubeconfig, Clusters, UnregisteredCluster
@@ -234,6 +235,8 @@ async def plan_revocation(
         if undo and not (before and before.is_closed):
             _reject_undo_under_other_name(request, revoke_requests)
         beside = tuple(other for other in planes if other.namespace == plane_namespace)
+        if undo:
+            _reject_undo_after_end_date(request, beside)
         searches = [find_orders(management, kind, request, with_traces=False) for kind in registry]
         by_kind = await asyncio.gather(*searches)
         orders = tuple(order for found in by_kind for order in found.orders)
@@ -266,6 +269,17 @@ def _reject_undo_under_other_name(request: RevokeRequest, revoke_requests: Seque
             raise CommandError(
                 f"nothing was changed: the namespace was revoked under the cluster name {revoke_request.cluster}. To"
                 f" restore its access, run `{with_cluster_options(revoke_request.undo_command)}`."
+            )
+
+
+def _reject_undo_after_end_date(request: RevokeRequest, planes: Sequence[ControlPlane]) -> None:
+    for plane in planes:
+        entry = plane.assignment(request.namespace, request.cluster)
+        if entry and entry.expires_at and entry.has_expired(request.requested):
+            raise CommandError(
+                f"nothing was changed, because the entry {qualified_namespace(*entry.place)} of ControlPlane"
+                f" {plane.key} has expiresAt: {rfc3339(entry.expires_at)}, which has passed. First move that date with"
+                f" `{cli()} plane assign --expires`, or remove it with `{cli()} plane unassign --expires`."
             )
 
 

@@ -6,7 +6,6 @@ an interruption. A request that fails in one namespace does not stop those in th
 
 import asyncio
 import shlex
-import sys
 import time
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
@@ -23,7 +22,7 @@ from activities.clients.kube.cluster import Cluster
 from worker.cli.arguments import MANAGEMENT
 from worker.cli.cluster.clients import CliClients, describe_error
 from worker.cli.output import show
-from worker.cli.output.errors import CommandError, print_stderr
+from worker.cli.output.errors import confirm, print_stderr
 from worker.cli.output.names import qualified_namespace
 from worker.cli.output.suggestions import cli, with_cluster_options
 from worker.cli.revoke.plan import Project, RevokePlan, plan_revocation, same_name_on_other_clusters
@@ -121,7 +120,7 @@ async def run(
         for line in _preview(clients.registry, plans, others):
             print_stderr(line)
         if not yes:
-            _confirm()
+            confirm()
 
     requests = [await _request_revoke(management, plan) for plan in plans]
     requests = await _wait_for_requests(management, requests, timeout)
@@ -171,14 +170,6 @@ def _preview(registry: DeclaredKinds, plans: Sequence[RevokePlan], others: Seque
     if others and not plans[0].request.undo:
         lines.append(f"This does not affect {', '.join(others)}.")
     return lines
-
-
-def _confirm() -> None:
-    if not sys.stdin.isatty():
-        raise CommandError("nothing was changed, because confirmation requires a terminal. Add --yes", 2)
-    print("Continue? [y/N] ", end="", file=sys.stderr, flush=True)
-    if sys.stdin.readline().strip().lower() not in ("y", "yes"):
-        raise CommandError("nothing was changed")
 
 
 async def _request_revoke(management: Cluster, plan: RevokePlan) -> _SubmittedRequest:

@@ -54,7 +54,8 @@ async def still_there(world: World, ref: OrderRef) -> None:
     """Answers the import by id that precedes a write."""
     await verdict(world, ref)
     id_ = (await world.korc.projects.there(world.probe_of(ref)))["spec"]["import"]["id"]
-    await world.korc.projects.available(world.probe_of(ref), id_, resource={"name": ref.name})
+    tags = (await world.korc.projects.there(world.project_of(ref)))["spec"]["resource"].get("tags") or []
+    await world.korc.projects.available(world.probe_of(ref), id_, resource={"name": ref.name, "tags": tags})
 
 
 async def managed(world: World, ref: OrderRef) -> str:
@@ -105,7 +106,11 @@ async def test_probe_project_and_claim_are_created_with_the_expected_fields(worl
     assert {key: project["spec"][key] for key in ("cloudCredentialsRef", "managementPolicy", "resource")} == {
         "cloudCredentialsRef": {"secretName": "cp-admin-password-cloud", "cloudName": "admin"},
         "managementPolicy": "managed",
-        "resource": {"name": "finance", "domainRef": "cp-domain-default", "tags": [f"c5c3-order-{uid}"]},
+        "resource": {
+            "name": "finance",
+            "domainRef": "cp-domain-default",
+            "tags": [f"c5c3-order-{uid}", f"c5c3-namespace={ref.namespace}"],
+        },
     }
     for child in (probe, project):
         assert child["metadata"]["labels"] == ownership_labels(ref)

@@ -224,7 +224,7 @@ def assignment_input(order: OrderRef, role: str, group: str, domain: str) -> Ste
 
 def may_grant(cluster: str, namespace: str, role: str, group: str, domain: str) -> bool:
     return (
-        checks.check_role_and_group_allowed(assignment_input(ref(cluster, namespace, kind=ROLE), role, group, domain))
+        checks.check_role_and_subject_allowed(assignment_input(ref(cluster, namespace, kind=ROLE), role, group, domain))
         is None
     )
 

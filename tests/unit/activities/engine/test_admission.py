@@ -134,7 +134,7 @@ async def test_role_is_granted_on_another_clusters_project_only_after_a_rename(
     ctx = replace(ctx, kinds=Runner(ctx.clusters), inputs=ctx.inputs.model_copy(update={"ref": NEW.under(made_on)}))
     await claims.claim(ctx.management, "openstack", CLAIM, holder.workflow_id, ownership_labels(OLD))
     project = {"metadata": {"name": ORDER.name, "uid": "u"}, "spec": inputs().order.spec, "status": STATUS}
-    member = await membership.read_for_group(ctx, None, {"project": [project]})
+    member = await membership.read_for_subject(ctx, None, {"project": [project]})
     assert member.project_children.marks == manifests.marks(labeled)
 
 

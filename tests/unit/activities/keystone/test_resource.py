@@ -86,7 +86,8 @@ def test_a_project_is_created_with_a_tag_of_its_order() -> None:
         WriteOperation.DELETE,
         PROBE,
     )
-    assert create.body["spec"]["resource"] == {"name": "billing", "domainRef": "cp-domain-default", "tags": [TAG]}
+    tags = [TAG, "c5c3-namespace=team-a"]
+    assert create.body["spec"]["resource"] == {"name": "billing", "domainRef": "cp-domain-default", "tags": tags}
 
 
 @pytest.mark.parametrize("tag", [None, TAG, "c5c3-order-of-before-the-restore", "finance"])

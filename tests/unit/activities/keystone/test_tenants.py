@@ -23,7 +23,7 @@ from activities.keystone.logins.clouds import describe_unreachable_keystone
 from activities.keystone.logins.restriction import RestrictionImports
 from activities.kinds.keystoneapplicationcredential import decide as credential
 from activities.kinds.keystoneroleassignment import manifests as assignment
-from activities.kinds.keystoneroleassignment.checks import check_role_and_group_allowed
+from activities.kinds.keystoneroleassignment.checks import check_role_and_subject_allowed
 from activities.kinds.keystoneservice import password
 from activities.kinds.keystoneuser import manifests as user
 from activities.kinds.keystoneuser.decide import UserOrder, decide
@@ -180,7 +180,7 @@ def test_role_is_allowed_only_by_the_assignment_for_the_orders_namespace_and_clu
         )
     ]
     order = inputs(ROLE, cluster, role="member").model_copy(update={"plane": plane_with(namespaceAssignments=entries)})
-    assert (check_role_and_group_allowed(order) is None) == (roles == ["reader", "member"])
+    assert (check_role_and_subject_allowed(order) is None) == (roles == ["reader", "member"])
 
 
 @pytest.mark.row("U13")

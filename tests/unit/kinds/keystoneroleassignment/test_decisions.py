@@ -18,7 +18,7 @@ from activities.keystone.deletion.revocation import REVOKES
 from activities.keystone.lookups import findings
 from activities.keystone.lookups.findings import request_inspection
 from activities.kinds.keystoneproject.manifests import imported_project
-from activities.kinds.keystoneroleassignment import checks, claim, group, manifests
+from activities.kinds.keystoneroleassignment import checks, claim, manifests, subject
 from activities.kinds.keystoneroleassignment.decide import RoleRequest, decide
 from activities.kinds.keystoneuser.decide import ProjectScope, project_scope
 from tests.support.decisions.objects import (
@@ -60,7 +60,7 @@ USER = with_spec(live(REQUEST.referenced_children["userID"]), managementPolicy="
 PROJECT = with_spec(live(REQUEST.referenced_children["projectID"]), managementPolicy="managed")
 ASSIGNMENT = found(live(REQUEST.assignment), roleID=ID, userID=ID, projectID=ID)
 GRANT = Grant(ID, ID, ID)
-GROUP = group.group_of({"group": {"name": "devs"}}, PLANE)
+GROUP = subject.subject_of({"group": {"name": "devs"}}, PLANE)
 
 
 def lease(grant: Grant = GRANT) -> Child:
@@ -148,16 +148,16 @@ def test_grant_is_left_only_to_a_live_assignment_of_the_same_grant() -> None:
 
 def test_foreign_import_of_another_group_does_not_revoke_the_role() -> None:
     other = imported(KORC_KEYSTONE_GROUP, "group", name="ops")
-    assert group.imports_other_group(GROUP, CHILDREN, seen(other))
-    assert not group.imports_other_group(GROUP, CHILDREN, seen(foreign(other)))
+    assert subject.imports_other_subject(GROUP, CHILDREN, seen(other))
+    assert not subject.imports_other_subject(GROUP, CHILDREN, seen(foreign(other)))
 
 
 def test_import_of_a_group_is_repeated_once_keystone_has_lost_it() -> None:
     def repeats(*children: Child) -> list[str]:
-        return deleted(group.decide_group(GROUP, REQUEST.assignment, CHILDREN, seen(*children)))
+        return deleted(subject.decide_subject(GROUP, REQUEST.assignment, CHILDREN, seen(*children)))
 
     domain = found(live(manifests.domain(CHILDREN, GROUP)), name="Default")
-    devs = found(live(manifests.group(CHILDREN, GROUP)), name="devs")
+    devs = found(live(manifests.subject(CHILDREN, GROUP)), name="devs")
     failing = unreported(ASSIGNMENT, retrying("Could not find group"))
     assert repeats(reporting(domain, NOT_FOUND)) == ["domain"]
     assert repeats(domain, reporting(devs, NOT_FOUND)) == ["group"]
@@ -213,10 +213,10 @@ def test_order_that_has_lost_the_claim_detaches_its_assignment_and_does_not_revo
 def test_only_a_groups_role_on_an_existing_project_is_probed_and_only_once_its_claim_was_read() -> None:
     children = CHILDREN._replace(plane=allowing(allowedProjects=[{"name": "atlas", "domainName": "Default", "id": ID}]))
     of_user = replace(REQUEST, children=children)
-    of_group = replace(of_user, membership=membership.GroupMembership(GROUP, KeystoneProjectStatus(), THEIRS))
+    of_group = replace(of_user, membership=membership.SubjectMembership(GROUP, KeystoneProjectStatus(), THEIRS))
     domain = found(live(manifests.domain(CHILDREN, GROUP)), name="Default")
     joined = ROLE, live(imported_project(THEIRS, ID))
-    with_group = *joined, domain, found(live(manifests.group(CHILDREN, GROUP)), name="devs")
+    with_group = *joined, domain, found(live(manifests.subject(CHILDREN, GROUP)), name="devs")
     assert created(decide(of_user, seen(*joined, USER))) == [lease()]
     assert not decide(of_group, seen(*with_group)).writes
     unclaimed = seen(*with_group, absent={key(lease(GRANT._replace(to_group=True)))})
@@ -260,7 +260,7 @@ def test_outdated_claim_is_released_and_a_foreign_assignment_gets_none() -> None
 
 
 def test_groups_role_is_inspected_only_if_the_order_had_lost_its_claim() -> None:
-    request = replace(REQUEST, membership=membership.GroupMembership(GROUP, KeystoneProjectStatus(), THEIRS))
+    request = replace(REQUEST, membership=membership.SubjectMembership(GROUP, KeystoneProjectStatus(), THEIRS))
     assignment = found(live(request.assignment), roleID=ID, groupID=ID, projectID=ID)
     (inspection,) = request_inspection(assignment)
     assert inspection in decide(request, seen(ROLE, PROJECT, assignment)).writes
@@ -272,11 +272,12 @@ def test_groups_role_is_inspected_only_if_the_order_had_lost_its_claim() -> None
 
 def test_foreign_import_of_a_lost_group_is_not_deleted() -> None:
     domain = found(live(manifests.domain(CHILDREN, GROUP)), name="Default")
-    devs = reporting(found(live(manifests.group(CHILDREN, GROUP)), name="devs"), succeeded(60))
+    devs = reporting(found(live(manifests.subject(CHILDREN, GROUP)), name="devs"), succeeded(60))
     failing = unreported(ASSIGNMENT, retrying("Could not find group"))
     for child, expected in ((devs, ["group"]), (foreign(devs), []), (deleting(devs), [])):
         assert (
-            deleted(group.decide_group(GROUP, REQUEST.assignment, CHILDREN, seen(domain, child, failing))) == expected
+            deleted(subject.decide_subject(GROUP, REQUEST.assignment, CHILDREN, seen(domain, child, failing)))
+            == expected
         )
 
 
@@ -289,9 +290,9 @@ def test_unready_project_stays_in_a_users_secret_but_makes_the_delivery_unready(
 
 
 def test_lost_claim_is_taken_again_while_a_groups_role_is_being_revoked() -> None:
-    request = replace(REQUEST, membership=membership.GroupMembership(GROUP, KeystoneProjectStatus(), THEIRS))
+    request = replace(REQUEST, membership=membership.SubjectMembership(GROUP, KeystoneProjectStatus(), THEIRS))
     record = annotated(
         imported(KORC_ROLE, "assignment-probe"), {REVOKES: json.dumps(request.assignment["spec"]["resource"])}
     )
-    state = seen(ROLE, PROJECT, live(manifests.group(CHILDREN, GROUP)), record)
+    state = seen(ROLE, PROJECT, live(manifests.subject(CHILDREN, GROUP)), record)
     assert created(decide(request, state)) == [lease(GRANT._replace(to_group=True))]

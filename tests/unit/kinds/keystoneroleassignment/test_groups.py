@@ -49,7 +49,7 @@ async def test_group_allowed_only_for_other_namespaces_or_clusters_keeps_its_rol
     await story.edit_plane(namespaceAssignments=[*({**each, "allowedGroups": [GROUP]} for each in others), own])
     await story.turns(2)
     reason, message = await reported(story, story.ref("one"))
-    assert (reason, "CobaltCore's ControlPlane CRD drops" in message) == ("GroupNotAllowed", True)
+    assert (reason, "No group is allowed yet, so ask the platform team" in message) == ("GroupNotAllowed", True)
     assert story.granted() == [group_id(story)]
     await story.delete("one")
     await story.turns(12)
