@@ -261,8 +261,9 @@ class OverlappingRotation:
             # The delivered Secret is ahead of the status, so the status must be lost or out of date.
             return self._with_delivered_as_live()
         if self.previous not in self.credentials:
-            may_still_work = not self.in_grace and self.awaits_confirmation(self.previous)
-            return self if may_still_work else self._with_previous_generation(0, self.observed.now)
+            # Keep reporting a credential that may still work, unless that would hold up a rotation.
+            is_kept = not (self.in_grace or self.is_due) and self.awaits_confirmation(self.previous)
+            return self if is_kept else self._with_previous_generation(0, self.observed.now)
         # Apply a shortened `gracePeriod` to the grace period in progress too, so that a leaked credential can be
         # revoked sooner.
         latest = self._end_of_grace(self.previous, self.observed.now)

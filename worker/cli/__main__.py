@@ -261,6 +261,16 @@ _FOR_PLATFORM_TEAMS = (
         resolve.revoke_arguments,
     ),
     ClusterCommand(
+        "report",
+        "List each namespace's projects, schemas and vhosts, with their usage.\n\nThis includes retained ones, and"
+        " changes nothing. Exits with code 1 if a service or cluster cannot be read.",
+        [
+            Option(["--plane"], metavar="[NAMESPACE/]NAME", help="Only this ControlPlane."),
+            _OS_CLOUD,
+            output("wide", "csv"),
+        ],
+    ),
+    ClusterCommand(
         "hand-over",
         "Give a namespace the data and credentials that earlier namespaces of its name have left.\n\nFor the platform"
         " team. First verify that the namespace belongs to the same team. After a target cluster was rebuilt or"

@@ -47,8 +47,8 @@ class MariaDBDatabaseSpec(OrderSpec):
             spec["databaseName"] = PLACEHOLDER
 
     def effective_name(self, metadata_name: str) -> str:
-        """Returns the schema's name: `databaseName`, or the order's name with `_` for `-`."""
-        return self.database_name or metadata_name.replace("-", "_")
+        """Returns the schema's name."""
+        return self.database_name or default_schema_name(metadata_name)
 
     @property
     def effective_policy(self) -> str:
@@ -67,3 +67,7 @@ class MariaDBDatabaseStatus(Status):
     credentials_revoked_up_to: str = ""
     secret_name: str = ""
     secret_keys: tuple[str, ...] = ()
+
+
+def default_schema_name(order_name: str) -> str:
+    return order_name.replace("-", "_")

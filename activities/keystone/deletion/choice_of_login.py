@@ -23,6 +23,7 @@ from activities.api.planes.controlplane import ControlPlane
 from activities.api.steps.decision import ObjectKey, Observed, Write, annotate, patch, reference_to
 from activities.keystone import korc
 from activities.keystone.children.lifecycle import switch_credentials_ref
+from activities.keystone.deletion.confirmation import ADOPTER
 from activities.keystone.lookups.existence import PROBE
 
 LOGIN = korc.USERS_LOGIN
@@ -30,7 +31,7 @@ LOGIN = korc.USERS_LOGIN
 RELEASE_REQUESTED = "c5c3.io/release-requested-at"
 """Annotation of that Secret: the minute in which K-ORC was last woken to release it."""
 _RETURNED = "c5c3.io/returned-to-login"
-"""Annotation of a credential: the version of the user's login that was tried after the admin's refusal."""
+"""Annotation of a credential or its record: the version of the user's login that was tried last."""
 
 
 def choose_deletion_credential(
@@ -43,13 +44,36 @@ def choose_deletion_credential(
         return switch_credentials_ref(credential, login)
 
     version = _version_of_users_login(credential, marks, observed)
-    is_untried = version is not None and credential.metadata.annotations.get(_RETURNED) != version
-    if was_admin_denied(credential) and is_untried:
+    record = _record_of_adopter(credential, observed)
+    tried = (record or credential).metadata.annotations.get(_RETURNED)
+    if was_admin_denied(credential) and record and tried is None:
+        # An adopter exists because a deletion has failed, so the present login counts as tried.
+        return (annotate(reference_to(record), _RETURNED, version or "withdrawn"),)
+    if was_admin_denied(credential) and version not in (None, tried):
         # Try each version of the user's password only once, because failed authentication attempts can lock the user
-        # out.
-        change = {"metadata": {"annotations": {_RETURNED: version}}, "spec": {"cloudCredentialsRef": users_login}}
-        return (patch(reference_to(credential), change),)
+        # out. The record outlasts the adopter.
+        meta = {"metadata": {"annotations": {_RETURNED: version}}}
+        returning = patch(reference_to(credential), {**meta, "spec": {"cloudCredentialsRef": users_login}})
+        return (returning, patch(reference_to(record), meta)) if record else (returning,)
     return switch_credentials_ref(credential, plane.managed_cred_ref)
+
+
+def has_failed_unreported(login: Child, observed: Observed) -> bool:
+    """True if this version of the user's login has not deleted a credential that the admin cannot delete either.
+
+    K-ORC 2.6 takes a refused login for a deleted credential, so only the adopter of that credential shows the refusal.
+    """
+    denied = filter(was_admin_denied, observed.of_kind(KORC_APPLICATION_CREDENTIAL))
+    records = filter(None, (_record_of_adopter(child, observed) for child in denied))
+    return any(record.metadata.annotations.get(_RETURNED) == login.metadata.resource_version for record in records)
+
+
+def _record_of_adopter(credential: Child, observed: Observed) -> Child | None:
+    """Returns the probe that records the revocation, if the credential is its adopter."""
+    meta = credential.metadata
+    if not meta.name.endswith(ADOPTER):
+        return None
+    return observed.children.get(ObjectKey(KORC_PROJECT, meta.namespace, meta.name.removesuffix(ADOPTER) + PROBE))
 
 
 def _user_can_delete(credential: Child) -> bool:
@@ -73,6 +97,18 @@ def was_admin_denied(child: Child) -> bool:
     if child.kind != KORC_APPLICATION_CREDENTIAL or korc.authenticates_as_user(child):
         return False
     return korc.has_current_status(child) and korc.http_status(korc.latest_message(child)) == 403
+
+
+def describe_admin_denial(child: Child) -> str:
+    """Returns a clause that explains Keystone's refusal of the admin, also until the user's login has a result."""
+    is_retried = _RETURNED in child.metadata.annotations and not korc.has_current_status(child)
+    if not (was_admin_denied(child) or is_retried):
+        return ""
+    return (
+        "; the ControlPlane's admin credential is a restricted application credential, which cannot delete other"
+        " application credentials. The deletion resumes once the user can log in again, or the ControlPlane has an"
+        " unrestricted credential"
+    )
 
 
 def login_is_unusable(child: Child) -> bool:

@@ -75,7 +75,10 @@ class _KorcPolicy(ControllerPolicy):
                 # Once Keystone confirms the revocation, delete the probe that tracks it. The other temporary objects
                 # are removed afterward.
                 writes += [write(WriteOperation.DELETE, revoking.child(existence.PROBE))] if gone.ready else gone.writes
-                left.append(f"{mention(revoking.child())} to be revoked: {gone.message or 'Keystone has confirmed it'}")
+                cause = gone.message or "Keystone has confirmed it"
+                if adopter := scope.observed.get(revoking.child(confirmation.ADOPTER)):
+                    cause += choice_of_login.describe_admin_denial(adopter)
+                left.append(f"{mention(revoking.child())} to be revoked: {cause}")
         for deletion in confirmation.deletions(scope.marks, scope.observed):
             if deletion.record in scope.children:
                 work = _finish_deletion(deletion, scope, scope.plane)
@@ -119,13 +122,7 @@ class _KorcPolicy(ControllerPolicy):
 
     def describe(self, child: Child) -> str:
         cause = korc.CAUSE if korc.blocks_deletion(child) else korc.quote_latest_message(child)
-        if choice_of_login.was_admin_denied(child):
-            cause += (
-                "; the ControlPlane's admin credential is a restricted application credential, which cannot delete"
-                " other application credentials. The deletion resumes once the user can log in again, or the"
-                " ControlPlane has an unrestricted credential"
-            )
-        return cause + korc.describe_restored(child)
+        return cause + choice_of_login.describe_admin_denial(child) + korc.describe_restored(child)
 
     def wake(self, child: Child, observed: Observed, *, is_teardown: bool) -> tuple[Write, ...]:
         return korc_child.plain_wake_up(child, observed, is_teardown=is_teardown)

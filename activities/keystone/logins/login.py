@@ -34,7 +34,7 @@ from activities.api.steps.decision import (
 from activities.api.text.times import rfc3339
 from activities.keystone import korc
 from activities.keystone.children.lifecycle import force_korc_retry
-from activities.keystone.deletion.choice_of_login import LOGIN, was_admin_denied
+from activities.keystone.deletion.choice_of_login import LOGIN, has_failed_unreported, was_admin_denied
 from activities.keystone.logins.clouds import CACERT, DOCUMENT
 from activities.keystone.logins.rejected_passwords import (
     CAUSE,
@@ -118,7 +118,11 @@ def decide_login(
     wanted = login.content[DOCUMENT]
     senders = _children_using_password(login.children, observed)
 
-    if offered and any(korc.is_authentication_rejected(child) for child in senders):
+    if (
+        live
+        and offered
+        and (any(map(korc.is_authentication_rejected, senders)) or has_failed_unreported(live, observed))
+    ):
         # Remove the rejected password from the Secret immediately, because K-ORC would retry it until Keystone locks
         # the user out.
         return _rejected_state(login, "", observed, _record_refusal(login, offered, observed.now))

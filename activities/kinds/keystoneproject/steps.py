@@ -131,11 +131,9 @@ async def _read_sharers(ctx: StepContext, project: Child, project_id: str) -> li
 
 def _has_platform_rules(inputs: StepInput) -> bool:
     entry = inputs.admitted_plane.assignment(inputs.ref.namespace, inputs.ref.cluster)
-    if entry is None:
-        return False
-    # A paused order's project may have tags that the entry no longer lists.
-    has_tags = entry.project_tags or (inputs.order.paused and inputs.order.finalized)
-    return bool(entry.retain_projects or entry.quota_services or entry.quota_class or has_tags)
+    return entry is not None and bool(
+        entry.retain_projects or entry.quota_services or entry.quota_class or entry.project_tags
+    )
 
 
 @platform_step(kind.KIND, kind.QUOTAS_READY, "apply the assignment to {order}", applies=_has_platform_rules)

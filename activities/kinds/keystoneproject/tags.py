@@ -185,7 +185,9 @@ class Tagging:
         record = _Record.of(project)
         if record.generation or not korc.is_up_to_date(project) or adoption.declares_disabled(project):
             return False
-        is_outdated = record.own != self._tags or not _declared_tags(project).issuperset(self._tags)
+        outdated = (set(record.own) ^ set(self._tags)) | (set(self._tags) - _declared_tags(project))
+        # A pause holds back the owner's tag, but not the platform team's.
+        is_outdated = any(not (self.inputs.order.paused and projects.tagged_owner([tag])) for tag in outdated)
         return record.is_due or (is_outdated and record.skipped != self._tags) or self._is_resynced(record)
 
     def _is_resynced(self, record: _Record) -> bool:

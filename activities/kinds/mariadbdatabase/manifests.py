@@ -44,6 +44,8 @@ The key is a random UUID. Claims of earlier releases have their creator's uid as
 SCHEMA_CREATOR = "c5c3.io/schema-creator"
 """Label of a schema's claim: the uid of the order that created the claim."""
 
+SCHEMA_NAME = "c5c3.io/schema-name"
+"""Annotation of a retained schema's claim, whose own name is a hash."""
 SCHEMA_LOST = "c5c3.io/schema-lost"
 """Annotation of a schema's claim: `<uid of the order>/<time>` at which the order found the schema dropped."""
 

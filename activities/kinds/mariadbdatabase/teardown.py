@@ -397,7 +397,7 @@ async def _perform(ctx: DatabaseContext, deleted: DeletedSchema, actions: Iterab
             case SchemaAction.DROP_LOCKED_USERS:
                 await schema.drop_locked_users(ctx, deleted)
             case SchemaAction.KEEP_NAME:
-                await schema.keep_name(ctx, deleted.claim_name, is_used=deleted.had_children)
+                await schema.keep_name(ctx, deleted.claim_name, deleted.name, is_used=deleted.had_children)
             case SchemaAction.RELEASE_NAME:
                 await schema.release_name(ctx, deleted.claim_name)
             case SchemaAction.ADD_KEY:

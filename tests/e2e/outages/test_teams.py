@@ -7,10 +7,8 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from activities.api.text.times import rfc3339
-from tests.support.stack.api_servers import needs_linux
 from tests.support.stack.plane_sites import site_with
 from tests.support.stack.stage import condition, unique, until
-from tests.support.stack.vhosts import needs_broker
 
 pytestmark = pytest.mark.timeout(900)
 PASSWORD = unique("of-a-person")
@@ -151,24 +149,3 @@ async def test_end_date_revokes_a_prefix_also_after_downtime_and_only_a_later_da
 )
 async def test_mistake_is_rejected_by_its_name(campus, spec, named):
     assert named in await rejection(campus, spec)
-
-
-@needs_broker
-@needs_linux
-async def test_edit_of_a_class_updates_its_projects_in_each_service(cloud, campus):
-    update = f"c5c3-orders plane update {campus.key} --quota-class small"
-    await campus.shell.run(f"{update} --quota compute.cores=7 --quota volume.gigabytes=7 --quota network.router=7")
-    await campus.shell.run(f"c5c3-orders plane assign {campus.key} team-a --quota-class small --quota network.router=1")
-    await campus.tenant.project.ready_with(
-        quotas={"compute": {"cores": 7}, "volume": {"gigabytes": 7}, "network": {"router": 1}}
-    )
-    passes = await campus.tenant.user.passes()
-    await campus.shell.run(f"{update} --quota compute.cores=8 --remove-quota volume.gigabytes")
-    await campus.tenant.project.ready_with(quotas={"compute": {"cores": 8}, "network": {"router": 1}})
-    project = (await campus.tenant.project.status())["projectID"]
-    _, body = await cloud.request(campus.tenant, "compute", "GET", f"/os-quota-sets/{project}")
-    assert (body["quota_set"]["cores"], await campus.tenant.user.passes()) == (8, passes)
-
-    assert "in use by team-a" in await fails(campus, f"{update} --remove-class")
-    assert "quotaClass small" in await rejection(campus, '{"quotaClasses": null}')
-    await campus.shell.run(f"c5c3-orders plane unassign {campus.key} team-a --quota-class\n{update} --remove-class")

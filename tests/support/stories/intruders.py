@@ -19,7 +19,7 @@ from tests.support.stories.inventory import MALFORMED, Inventory
 from tests.support.stories.projects import Projects
 from tests.support.stories.story import PAUSES, Story, event, ready
 from tests.support.stories.targets import register, set_uid
-from tests.support.stories.teams import IMMUTABLE, KINDS, Team, with_prefix_of
+from tests.support.stories.teams import IMMUTABLE, KINDS, PERSON, Team, with_prefix_of
 from tests.support.stories.tenants import Tenants
 from tests.support.stories.vhosts import Vhosts
 from tests.support.tenants import encoded
@@ -196,7 +196,7 @@ class WithIntruder(Story):
     def victim_value(self, part, field):
         """Returns the victim's value for a field. A name that the victim omits is the name of its order."""
         ref, live = self._victim(part)
-        spec = {"group": GROUP, "userRef": {"name": "one-user"}, **live["spec"]}
+        spec = {"group": GROUP, "userRef": {"name": "one-user"}, "user": PERSON, **live["spec"]}
         return _FOREIGN.get(field) or value_of(spec, field) or ref.name
 
     def _victim(self, part):

@@ -39,8 +39,8 @@ _PLANE = ("controlPlaneRef.name", "controlPlaneRef.namespace")
 IMMUTABLE = {
     "user": ("userName", *_PLANE),
     "project": ("projectName", *_PLANE),
-    "role": ("userRef.name", "group.name", "projectRef.name", "role", *_PLANE),
-    "group": ("group.name", "group.domainName", "userRef.name", "projectRef.name"),
+    "role": ("userRef.name", "group.name", "user.name", "projectRef.name", "role", *_PLANE),
+    "group": ("group.name", "group.domainName", "userRef.name", "user.domainName", "projectRef.name"),
     "credential": ("userRef.name", "projectRef.name", *_PLANE),
     "entry": ("serviceType", "serviceName", *_PLANE),
     "database": ("databaseName", *_PLANE),
@@ -48,7 +48,8 @@ IMMUTABLE = {
 }
 """The fields to edit in each part. A test compares them with the CRDs."""
 
-EXCLUDES = {"group": "userRef", "userRef": "group"}
+ACTORS = ("userRef", "group", "user")
+PERSON = {"name": "one-user", "domainName": "Default"}
 
 
 class Team:
@@ -125,11 +126,13 @@ class Team:
     # -- what only the cluster's administrator can do ---------------------------------------------------------------
 
     async def edit(self, ref, field, value):
-        """Sets a field such as `group.name`, and removes the field that it excludes."""
+        """Sets a field such as `group.name`, and removes the fields that it excludes."""
         outer, _, inner = field.partition(".")
         spec = {outer: {inner: value} if inner else value}
-        if outer in EXCLUDES:
-            spec[EXCLUDES[outer]] = None
+        if outer == "user":
+            spec[outer] = PERSON | spec[outer]
+        if outer in ACTORS:
+            spec = dict.fromkeys(ACTORS) | spec
         await write(self.story, ref, {"spec": spec})
 
     async def replace(self, ref, **blocks):

@@ -43,6 +43,7 @@ COMMANDS = (
     "doctor",
     "selftest --plane a/cp --timeout 0.3",
     "audit",
+    "report",
     "after-restore",
     "version",
 )

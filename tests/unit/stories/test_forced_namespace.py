@@ -24,13 +24,13 @@ async def listed(story):
 
 
 @story_test
-async def test_user_and_project_are_deleted_after_the_outage_but_not_before_the_credential(story):
+async def test_deletions_wait_for_the_end_of_the_outage_and_then_leave_nothing(story):
     await story.keystone_stops()
     await story.delete("one")
     await story.turns(3)
     await force_delete_namespace(story)
-    for part in ("user", "project", "role"):
-        assert (await story.world.torn_down(story.part("one", part))).blockers
+    for part in ("user", "project", "role", "credential"):
+        assert not (await story.world.torn_down(story.part("one", part))).finished
 
     await story.keystone_answers()
     await story.rests()

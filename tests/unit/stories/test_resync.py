@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from activities.api.kubernetes.kinds import CONTROL_PLANE, KORC_APPLICATION_CREDENTIAL, KORC_USER, LEASE, SECRET_STORE
+from activities.api.kubernetes.kinds import CONTROL_PLANE, KORC_USER, LEASE, SECRET_STORE
 from activities.api.orders.identity import OrderRef
 from activities.api.planes.openbao import TENANT_STORE
 from activities.keystone.lookups.findings import FINDING, UNCHECKED
@@ -274,13 +274,9 @@ async def test_the_orders_of_a_deleted_project_can_be_deleted(story):
     story.changed = True
     story.keystone.remove(story.only("Project"))
     await story.delete_order(story.ref_of("credential"))
-    probe = f"{prefix(story.ref_of('credential'))}credential-v1-probe"
-    await story.world.torn_down(story.ref_of("credential"))
-    # K-ORC has a cached token of the user, which Keystone answers with 404.
-    await story.korc.projects.terminal(probe, "referenced resource does not exist in OpenStack")
-    await story.turns(2, 1)
-    credential = await story.admin.get(KORC_APPLICATION_CREDENTIAL, story.plane, probe.removesuffix("-probe"))
-    assert credential["spec"]["cloudCredentialsRef"]["secretName"] == "cp-admin-password-cloud"
+    await story.turns(12, 1)
+    assert await story.world.find(story.ref_of("credential")) is None
+    assert story.keystone.names("ApplicationCredential") == []
     await story.delete("one")
     await story.rests()
     await story.nothing_is_left()

@@ -286,12 +286,12 @@ async def test_projects_are_disabled_on_request_and_keep_their_tags_and_descript
 
     project_row(story).update(tags=["checked"], description="")
     assert await undone(story) == {}
-    assert project() == (True, ["checked"], "")
+    assert project() == (True, ["c5c3-namespace=team-a", "checked"], "")
     assert await logs_in(story, "credential")
 
     await one_pass(story)
     assert await followed(story) == 0
-    assert project() == (True, ["checked"], "")
+    assert project() == (True, ["c5c3-namespace=team-a", "checked"], "")
 
 
 @story_test

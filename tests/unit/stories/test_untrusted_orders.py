@@ -18,7 +18,7 @@ from tests.support.stories.intruders import value_of
 from tests.support.stories.inventory import MALFORMED
 from tests.support.stories.snapshots import run_begun
 from tests.support.stories.story import ready
-from tests.support.stories.teams import EXCLUDES, IMMUTABLE, KINDS, with_prefix_of
+from tests.support.stories.teams import ACTORS, IMMUTABLE, KINDS, with_prefix_of
 from tests.support.world import definition
 
 STORIES = {
@@ -111,7 +111,7 @@ def test_edited_order_names_the_value_to_restore_and_is_ready_again_with_it(part
         conditions = await story.world.conditions(ref)
         assert conditions["Ready"]["status"] == "False"
         failed = [f"{each['reason']}: {each['message']}" for each in conditions.values() if each["status"] == "False"]
-        original = value_of(spec, field) or spec[EXCLUDES[outer]]["name"]
+        original = value_of(spec, field) or next(spec[actor]["name"] for actor in ACTORS if actor in spec)
         advice = f"[Rr]estore .*{original}"
         if value == "malformed":
             advice += f"|SpecInvalid: .*{outer}"
@@ -175,7 +175,7 @@ def immutable_fields(schema, path=""):
         if "oldSelf" in rule["rule"] and not rule.get("optionalOldSelf"):
             named = re.match(r"(.+) (is|are) immutable", rule["message"])
             assert named, f"the message of a transition rule at {path} does not name an immutable field"
-            yield from named[1].split(" and ")
+            yield from re.split(", | and ", named[1])
     for name, inner in schema.get("properties", {}).items():
         yield from immutable_fields(inner, f"{path}.{name}")
     if "items" in schema:

@@ -29,6 +29,7 @@ from worker.cli.audit.inventory import (
     Problem,
     not_checked,
     read_inventory,
+    select_planes,
 )
 from worker.cli.audit.keystone_state import AcceptedAccess
 from worker.cli.cluster.clients import CliClients, describe_error
@@ -273,7 +274,7 @@ class _Audit:
         self, inventory: Inventory, suspects: Collection[str] | None
     ) -> dict[str, Callable[[], Awaitable[ComparisonResult]]]:
         keys = [plane.key for plane in inventory.planes] + [plane.key for plane in inventory.invalid_planes]
-        selected = _select_planes(keys, self.plane, single_plane=self.cloud is not None)
+        selected = select_planes(keys, self.plane, single_plane=self.cloud is not None)
         planes = [plane for plane in inventory.planes if plane.key in selected]
         # Audit one ControlPlane at a time, because several may share the same Keystone.
         in_turn = asyncio.Lock()
@@ -377,16 +378,6 @@ async def _run_all(comparisons: dict[str, Callable[[], Awaitable[ComparisonResul
             return ComparisonResult(errors=[describe_error(error)])
 
     return dict(zip(comparisons, await asyncio.gather(*map(run, comparisons.values())), strict=True))
-
-
-def _select_planes(keys: list[str], wanted: str | None, *, single_plane: bool) -> list[str]:
-    selected = [key for key in keys if wanted in (None, key, key.partition("/")[2])]
-    known = ", ".join(keys) or "none"
-    if wanted and not selected:
-        raise CommandError(f"there is no ControlPlane {wanted}. Available: {known}")
-    if single_plane and len(selected) > 1:
-        raise CommandError(f"--os-cloud applies to a single ControlPlane: add --plane with one of {known}", 2)
-    return selected
 
 
 def _find_orders_without_children(

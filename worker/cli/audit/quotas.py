@@ -2,26 +2,19 @@
 
 import shlex
 from collections.abc import Mapping
-from contextlib import closing
-from pathlib import Path
 from typing import NamedTuple
 
 from activities.api.kubernetes.kinds import KEYSTONE_PROJECT, KORC_PROJECT
 from activities.api.planes.controlplane import ControlPlane
 from activities.api.planes.plane_spec import SERVICE_NAMES, NamespaceAssignment, QuotaValues, describe_quotas
 from activities.api.planes.prefixes import is_prefix
-from activities.clients.errors import OpenStackError
-from activities.clients.openstack.connection import ProjectQuotas, get_quotas
 from activities.keystone import projects
 from activities.keystone.children import adoption
 from worker.cli.audit.inventory import AuditFinding, ComparisonResult, Inventory, OwnedChild, Problem
-from worker.cli.keystone import ca_bundle, login
 from worker.cli.keystone.config import AdminCloud
-from worker.cli.keystone.lists import for_each
+from worker.cli.keystone.quota_reader import QuotaReader
 from worker.cli.output.names import qualified_namespace
 from worker.cli.output.suggestions import cli
-
-_SECONDS = 15.0
 
 
 class ManagedProject(NamedTuple):
@@ -47,37 +40,19 @@ def managed_projects(plane: ControlPlane, inventory: Inventory) -> list[ManagedP
 
 def audit_quotas(cloud: AdminCloud, plane: ControlPlane, managed: list[ManagedProject]) -> ComparisonResult:
     """Logs in, and reports each project whose limits differ. Raises CommandError."""
-    session, access = login.connect(cloud)
-    with closing(session.session):
-        token = str(access.auth_token)
-    ca_pem = Path(ca_bundle.for_openssl(cloud.ca_file)).read_text() if Path(cloud.ca_file).is_file() else ""
+    reader = QuotaReader.log_in(cloud)
     result = ComparisonResult()
     limits: dict[str, QuotaValues] = {project.owned.child.status.id: {} for project in managed}
     for service, url in plane.spec.quota_endpoints.by_service.items():
         ids = {project.owned.child.status.id for project in managed if service in project.wanted}
-        found, error = _read_limits(ProjectQuotas(token, ca_pem, service, url, "", _SECONDS), ids)
+        found, error = reader.read(service, url, ids)
         for id_, reported in found.items():
-            limits[id_][service] = reported
+            limits[id_][service] = {key: quota.limit for key, quota in reported.items()}
         if error:
             result.skipped.append(f"the quotas in {SERVICE_NAMES[service]} were not audited completely: {error}")
     findings = (_compare(plane, project, limits[project.owned.child.status.id]) for project in managed)
     result.findings += filter(None, findings)
     return result
-
-
-def _read_limits(service: ProjectQuotas, ids: set[str]) -> tuple[dict[str, dict[str, int]], str]:
-    """Returns the limits by project ID, and an error. It sends no more requests once the service is unreachable."""
-    errors: list[OpenStackError] = []
-
-    def read(id_: str) -> dict[str, int]:
-        if all(error.status for error in errors):
-            try:
-                return {key: quota.limit for key, quota in get_quotas(service._replace(project_id=id_)).items()}
-            except OpenStackError as error:
-                errors.append(error)
-        return {}
-
-    return for_each(ids, read), str(errors[0]) if errors else ""
 
 
 def _compare(plane: ControlPlane, project: ManagedProject, limits: QuotaValues) -> AuditFinding | None:

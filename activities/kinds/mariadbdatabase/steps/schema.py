@@ -175,8 +175,8 @@ async def keep_used_schema(ctx: DatabaseContext, database: Child | None) -> None
         if claim_name:
             await claim_without_key(ctx, claim_name)
     else:
-        claim_name = await _labelled_claim(ctx)
-    await keep_name(ctx, claim_name, is_used=True)
+        name, claim_name = None, await _labelled_claim(ctx)
+    await keep_name(ctx, claim_name, name, is_used=True)
 
 
 async def claim_without_key(ctx: DatabaseContext, claim_name: str) -> None:
@@ -185,7 +185,7 @@ async def claim_without_key(ctx: DatabaseContext, claim_name: str) -> None:
     await claims.claim(ctx.writer, namespace, claim_name, ctx.inputs.ref.workflow_id, ctx.marks.labels)
 
 
-async def keep_name(ctx: DatabaseContext, claim_name: str, *, is_used: bool) -> None:
+async def keep_name(ctx: DatabaseContext, claim_name: str, name: str | None, *, is_used: bool) -> None:
     """Lets the schema's claim outlast the order, so that a recreated order gets it back. Deletes the other claims.
 
     is_used  this order has had the schema, so the claim records its namespace
@@ -196,7 +196,9 @@ async def keep_name(ctx: DatabaseContext, claim_name: str, *, is_used: bool) -> 
     labels = {**ctx.marks.labels, **new_key_labels(ctx)}
     if claim_name and await claims.claim(ctx.writer, namespace, claim_name, order_id, labels) == order_id:
         namespace_uid = ctx.inputs.order.namespace_uid
-        record = origin.replacement(namespace_uid, datetime.now(UTC)) if is_used and namespace_uid else None
+        record = origin.replacement(namespace_uid, datetime.now(UTC)) if is_used and namespace_uid else {}
+        if name:
+            record[manifests.SCHEMA_NAME] = name
         # Claims are deleted by the order's labels, so remove those.
         await claims.relabel(ctx.writer, namespace, claim_name, dict.fromkeys(ctx.marks.labels), record)
     await _delete_labelled_claims(ctx)
