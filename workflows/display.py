@@ -1,7 +1,7 @@
 """What a run shows in the Temporal UI: search attributes, current details, and the summaries of its activities."""
 
 import re
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from datetime import datetime
 from typing import Any
 
@@ -101,6 +101,11 @@ def set_search_attributes(ref: OrderRef, plane_key: str, reason: str) -> None:
     updates = [key.value_set(value) for key, value in wanted.items() if current.get(key) != value]
     if updates:
         workflow.upsert_search_attributes(updates)
+
+
+def details_of_deleted(fates: Sequence[str]) -> str:
+    """Returns the details of a finished teardown in Markdown: what became of the order's data."""
+    return "\n".join(["## Deleted", "", *(f"- {escape_markdown(fate)}" for fate in fates)])
 
 
 def details(reason: str, result: ReconcileResult, wait: NextWait, *, in_grace: bool) -> str:

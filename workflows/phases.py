@@ -6,6 +6,7 @@ from temporalio import workflow
 from temporalio.common import RetryPolicy
 from temporalio.exceptions import ApplicationError
 
+from workflows import display
 from workflows.loop import OrderChanged, OrderWorkflow, RunFinished, StepFailed
 
 with workflow.unsafe.imports_passed_through():
@@ -210,6 +211,7 @@ class TeardownWorkflow(OrderWorkflow):
 
     async def reconcile_loop(self) -> None:
         self._compensations = Compensations(self._execute)
+        self._fates: list[str] = []
         await self.late_writes.outlast()
         await super().reconcile_loop()
 
@@ -263,6 +265,7 @@ class TeardownWorkflow(OrderWorkflow):
             removal = await self._remove(named, f"remove what {self.ref.key} made on {name}")
         if removal.finished:
             await self.step(payloads.RELEASE, inputs, f"release {self.ref.key}")
+            workflow.set_current_details(display.details_of_deleted(self._fates))
             raise RunFinished
         if removal.blockers:
             await self._run_platform_steps(admission)
@@ -289,6 +292,7 @@ class TeardownWorkflow(OrderWorkflow):
         activity = payloads.Activity(compensation, payloads.RemovalOutcome)
         outcome = await self.step(activity, inputs, f"remove the children of {self.ref.key}")
         self._attempt.has_run_step = True
+        self._fates += [fate for fate in outcome.data if fate not in self._fates]
         return outcome
 
     async def _remove_orphans(self, inputs: payloads.StepInput) -> None:

@@ -7,6 +7,7 @@ from datetime import UTC, datetime
 from functools import partial
 from typing import Protocol, Self
 
+from activities.api.steps.decision import Fate
 from activities.api.children.manifests import ChildManifests
 from activities.api.children.model import Child
 from activities.api.children.ownership import OwnershipMarks
@@ -125,6 +126,7 @@ class StepContext:
     retries        the step's projections record here whether a child is failing, and whether a write was left out
     probe_filter   hides an inspection's probes from the step. None in a removal and in the inspection itself
     has_collided   in a teardown, whatever is named after the child prefix may belong to another order
+    fates          what this activity has done with the data of a deleted order, by resource
     """
 
     kind: OrderKind
@@ -139,6 +141,7 @@ class StepContext:
     retries: ControllerRetries = field(default_factory=ControllerRetries)
     probe_filter: ProbeFilter | None = None
     has_collided: bool = False
+    fates: dict[str, Fate] = field(default_factory=dict)
     _responses: dict[tuple[ClusterReader, ObjectKey], Object | None] = field(default_factory=dict, repr=False)
 
     @classmethod
@@ -239,6 +242,10 @@ class StepContext:
         """Makes a read-only check report that a reconciliation is due, for a write that no decision lists."""
         self.retries.due = True
 
+    def note_fate(self, fate: Fate) -> None:
+        """Keeps the first fate of each resource, because a later write no longer knows the cause."""
+        self.fates.setdefault(fate.resource, fate)
+
     async def record_cluster(self) -> None:
         """Records the name of the order's target cluster in a Lease. Call it before creating a child."""
         ref = self.inputs.ref
@@ -278,9 +285,8 @@ class StepContext:
         cache = Cache(self.inputs, self.kind.identity.ids(order.status), departed, should_record)
         reader = Reader(self.management, elsewhere, cache, marks.labels, {*optional, *optional_kinds})
         waker = ControllerWaker(self.kind.children, marks, self.retries, is_teardown=order.deleted is not None)
-        return Projection(
-            reader, self.inputs, marks, self.guard, WriteHooks(fill, partial(record_plane_event, self)), waker
-        )
+        hooks = WriteHooks(fill, partial(record_plane_event, self), self.note_fate)
+        return Projection(reader, self.inputs, marks, self.guard, hooks, waker)
 
 
 # -- events ------------------------------------------------------------------------------------------------------------

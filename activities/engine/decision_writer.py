@@ -7,6 +7,7 @@ from itertools import groupby
 
 from temporalio.exceptions import ApplicationError
 
+from activities.api.steps.decision import Fate
 from activities.api.children.model import Child
 from activities.api.children.ownership import OwnershipMarks
 from activities.api.children.removal import ChildDeclaration
@@ -82,6 +83,7 @@ class WriteHooks:
 
     fill: Fill
     announce: Callable[[str, str], Awaitable[object]]
+    note_fate: Callable[[Fate], None]
     read_usage: Callable[[str], Awaitable[ServiceQuotas]] | None = None
 
 
@@ -156,6 +158,8 @@ class DecisionWriter:
                     await self._patch(write, live, if_unchanged=True)
         if write.log:
             self._log(write.log, write, logging.WARNING if write.operation is WriteOperation.DETACH else logging.INFO)
+        if write.fate:
+            self._hooks.note_fate(write.fate)
         if write.event:
             await self._hooks.announce(*write.event)
 

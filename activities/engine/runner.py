@@ -194,7 +194,9 @@ class StepRunner:
             with as_application_errors():
                 if inputs.order.paused:
                     return RemovalOutcome(remaining=(inputs.order.paused,))
-                return await teardown.remove(await self.writing(inputs, deleting=True), self.registry)
+                ctx = await self.writing(inputs, deleting=True)
+                outcome = await teardown.remove(ctx, self.registry)
+                return outcome.model_copy(update={"data": tuple(map(str, ctx.fates.values()))})
 
         return remove
 

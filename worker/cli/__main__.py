@@ -210,11 +210,18 @@ _FOR_TENANTS = (
         [_order_argument("ORDER [KEY]", required=True), *PLACE],
         resolve.order_and_key,
     ),
-    _order_command(
+    ClusterCommand(
         "resync",
-        "Reconcile an order now, check Keystone for drift, and show the result.",
-        verbs.duration("--timeout", "2m", "How long to wait, such as 30s or 5m."),
-        Option(["--no-wait"], is_flag=True, help="Do not wait for the result."),
+        f"Reconcile an order now, check Keystone for drift, and show the result.\n\n{_ORDER}",
+        [
+            _order_argument("[ORDER]"),
+            *PLACE,
+            Option(["--all", "everything"], is_flag=True, help="Resync all orders in the namespace."),
+            verbs.duration("--timeout", "2m", "How long to wait, such as 30s or 5m."),
+            Option(["--no-wait"], is_flag=True, help="Do not wait for the result."),
+            output(),
+        ],
+        resolve.resync_arguments,
     ),
     _order_command(
         "rotate",
@@ -259,6 +266,35 @@ _FOR_PLATFORM_TEAMS = (
             output(),
         ],
         resolve.revoke_arguments,
+    ),
+    ClusterCommand(
+        "offboard",
+        "Revoke a namespace's access, and optionally delete everything that its team has left.\n\nIt uses your own"
+        " OpenStack admin credential, prints its plan, and can be run again at any point. Exits with code 1 if any"
+        " access stays or, with --delete, any project.",
+        [
+            Argument(["tenant"], metavar="NAMESPACE[@CLUSTER]"),
+            Option(["--cluster"], metavar="NAME", help="The namespace's target cluster. Default: management."),
+            Option(
+                ["--os-cloud"], metavar="NAME", help="A clouds.yaml entry with admin credentials. Default: OS_CLOUD."
+            ),
+            Option(
+                ["--delete"],
+                is_flag=True,
+                help="Also delete the team's projects with their resources, its namespace and its assignment.",
+            ),
+            Option(
+                ["--project", "named_projects"],
+                type=arguments.project_id,
+                multiple=True,
+                metavar="ID",
+                help="Delete this project although it has a manual role, or shares a network or image. Repeatable.",
+            ),
+            Option(["--dry-run"], is_flag=True, help="Only print the plan."),
+            Option(["-y", "--yes"], is_flag=True, help="Skip the confirmation prompt."),
+            verbs.duration("--timeout", "10m", "How long to wait for each step."),
+        ],
+        resolve.split_tenant,
     ),
     ClusterCommand(
         "report",

@@ -33,6 +33,7 @@ _FUNCTIONS = {
     "pause": "act.pause:pause",
     "unpause": "act.pause:unpause",
     "revoke": "revoke.revoke:run",
+    "offboard": "offboard.offboard:run",
     "report": "report.printing:run",
     "hand-over": "act.handover:run",
     "doctor": "doctor.doctor:run",

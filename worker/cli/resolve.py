@@ -31,6 +31,19 @@ def one_order(default_kind: str, ctx: Context) -> None:
         )
 
 
+def resync_arguments(ctx: Context) -> None:
+    """Sets `order` in `ctx.params`, or with --all, `selection`."""
+    if ctx.params.pop("everything") == bool(ctx.params["args"]):
+        raise click.UsageError("Specify either an ORDER or --all.")
+    if ctx.params["args"]:
+        one_order("", ctx)
+        return
+    _, namespace, cluster = map(ctx.params.pop, ("args", "namespace", "cluster"))
+    if not (namespace := namespace or verbs.context_namespace(ctx)):
+        raise click.UsageError("No namespace specified. Add -n NAMESPACE.")
+    ctx.params["selection"] = Selection(namespace=namespace, cluster=cluster or MANAGEMENT)
+
+
 def several_orders(ctx: Context) -> None:
     """Replaces the arguments, -n and --cluster in `ctx.params` with `named`, the list of the orders that they name."""
     args, namespace, cluster = map(ctx.params.pop, ("args", "namespace", "cluster"))
@@ -108,7 +121,7 @@ def wait_arguments(ctx: Context) -> None:
 
 
 def revoke_arguments(ctx: Context) -> None:
-    _split_tenant(ctx)
+    split_tenant(ctx)
     if ctx.params["undo"] and ctx.params["disable_projects"]:
         raise click.UsageError(
             "--undo and --disable-projects are mutually exclusive. --undo also re-enables the projects."
@@ -120,7 +133,7 @@ def hand_over_arguments(ctx: Context) -> None:
     if not ctx.params.pop("all_namespaces"):
         if ctx.params["tenant"] is None:
             raise click.UsageError("Specify a NAMESPACE, or a whole cluster with --cluster NAME --all-namespaces.")
-        _split_tenant(ctx)
+        split_tenant(ctx)
         return
     cluster = ctx.params["cluster"]
     if ctx.params.pop("tenant") is not None or not cluster:
@@ -129,7 +142,7 @@ def hand_over_arguments(ctx: Context) -> None:
     ctx.params["cluster"] = "" if cluster == MANAGEMENT else cluster
 
 
-def _split_tenant(ctx: Context) -> None:
+def split_tenant(ctx: Context) -> None:
     """Splits the argument `NAMESPACE[@CLUSTER]` into `namespace` and `cluster` in `ctx.params`."""
     typed = ctx.params.pop("tenant")
     namespace, _, cluster = typed.partition("@")

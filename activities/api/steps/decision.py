@@ -130,6 +130,17 @@ class WriteOperation(Enum):
     DETACH = "patch the child, unless it has changed, so that its deletion leaves the external resource"
 
 
+class Fate(NamedTuple):
+    """What a teardown has done with a project, schema or vhost, for the Temporal UI and `explain`."""
+
+    resource: str
+    is_kept: bool
+    cause: str
+
+    def __str__(self) -> str:
+        return f"{'kept' if self.is_kept else 'deleted'} {self.resource}, because {self.cause}"
+
+
 @dataclass(frozen=True, kw_only=True)
 class Write:
     """A write that a decision requests. `namespace` and `name` identify the child; a claim has the Lease's name.
@@ -137,6 +148,7 @@ class Write:
     if_unchanged  the write fails if the object has changed since it was read
     log           a line to log after the write
     event         the reason and the message of an Event to create on the ControlPlane after the write
+    fate          what the write does to the data of a deleted order
     context       the prefix of the error message if the write fails
     denial_hint   advice for the end of that message if an admission policy denies the write
     """
@@ -149,6 +161,7 @@ class Write:
     if_unchanged: bool = False
     log: str = ""
     event: tuple[str, str] | None = None
+    fate: Fate | None = None
     context: str = ""
     denial_hint: str = ""
 

@@ -167,6 +167,7 @@ class RemovalOutcome(Model):
     waits_in             the name of the compensation that the deletion waits in
     blocks_later         False if the later compensations may start although something remains
     done                 the work that a later compensation of this reconciliation need not repeat
+    data                 what this activity has done with the order's project, schema or vhost, for people
     """
 
     finished: bool = False
@@ -176,6 +177,7 @@ class RemovalOutcome(Model):
     waits_in: str = ""
     blocks_later: bool = Field(default=True, alias="blocks")
     done: tuple[str, ...] = ()
+    data: tuple[str, ...] = Field(default=(), exclude_if=lambda data: not data)
     due: bool = Field(default=False, exclude=True)
     """True if a read-only check has left out a write. Such a result stays inside its activity."""
 

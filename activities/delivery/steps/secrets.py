@@ -1,4 +1,4 @@
-"""Generates passwords, and delivers Secrets. Decisions receive only the fingerprints of their values."""
+"""Delivers Secrets. Decisions receive only the fingerprints of their values."""
 
 import logging
 import re
@@ -25,23 +25,6 @@ from activities.delivery.steps import stores
 from activities.engine.context import StepContext
 
 _log = logging.getLogger(__name__)
-
-
-# -- passwords ---------------------------------------------------------------------------------------------------------
-# Generates passwords. A step writes them only to Kubernetes Secrets.
-
-_CHARACTER_CLASSES = ("[a-z]", "[A-Z]", "[0-9]", "[_-]")
-
-
-def generate() -> str:
-    """Returns 32 random bytes as URL-safe base64 without padding: 43 characters of `[A-Za-z0-9_-]`.
-
-    Every character class occurs, because Keystone's `password_regex` may require that.
-    """
-    while True:
-        password = secrets.token_urlsafe(32)
-        if all(re.search(pattern, password) for pattern in _CHARACTER_CLASSES):
-            return password
 
 
 # -- delivery ----------------------------------------------------------------------------------------------------------

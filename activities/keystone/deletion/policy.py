@@ -12,6 +12,8 @@ Deleting a child normally makes K-ORC delete its resource. A *detached* child le
 from collections.abc import Mapping, Sequence
 from datetime import datetime, timedelta
 
+from dataclasses import replace
+
 from activities.api.children.model import Child
 from activities.api.children.ownership import OwnershipMarks
 from activities.api.children.removal import ControllerPolicy, PendingRemovalWork, RemovalScope
@@ -99,8 +101,12 @@ class _KorcPolicy(ControllerPolicy):
         return retention.check_usage(child, id_, scope.plane, scope.observed) or state
 
     def deletion(self, child: Child, scope: RemovalScope) -> Write:
-        id_ = _deleted_project_id(child)
-        return retention.announced_deletion(child, id_, scope.observed) if id_ else super().deletion(child, scope)
+        if id_ := _deleted_project_id(child):
+            return retention.announced_deletion(child, id_, scope.observed)
+        deletion = super().deletion(child, scope)
+        if child.kind == KORC_PROJECT and child.status.id and child.metadata.name == scope.marks.prefix + "project":
+            return replace(deletion, fate=retention.fate_of_kept(child, scope.plane, scope.observed))
+        return deletion
 
     def needs(self, child: Child) -> set[str]:
         return revocation.probes_of(child)

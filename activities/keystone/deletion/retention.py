@@ -9,6 +9,7 @@ from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from difflib import get_close_matches
 
+from activities.api.steps.decision import Fate
 from activities.api.children.model import Child
 from activities.api.children.state import ChildState, Phase
 from activities.api.orders.identity import OrderRef
@@ -64,17 +65,32 @@ def record_writes(order: OrderRef, plane: ControlPlane, project: Child | None) -
     return (patch(reference_to(project), {"metadata": {"annotations": annotations}}),)
 
 
+def _kept(project: Child, cause: str) -> Fate:
+    name = project.status.resource.get("name", "") if projects.is_import(project) else adoption.name_of(project)
+    return Fate(f"project {name!r} ({project.status.id})", is_kept=True, cause=cause)
+
+
+def fate_of_kept(project: Child, plane: ControlPlane | None, observed: Observed) -> Fate:
+    """Returns the fate of a project whose child is deleted without it."""
+    if projects.is_import(project):
+        return _kept(project, "the order did not create it")
+    if observed.deletion_policy == "Retain":
+        return _kept(project, "its order has deletionPolicy: Retain")
+    return _kept(project, why_kept(project, plane, observed) or "it was marked as retained earlier")
+
+
 def keep_in_keystone(project: Child, plane: ControlPlane | None, cause: str) -> tuple[Write, ...]:
     """Returns the writes that detach a project during a removal. K-ORC sends no update for them, so a rename stays.
 
     Without the ControlPlane, the child is also deleted and gets its `cloudCredentialsRef` back, which could not be
     looked up later.
     """
-    log = f"project {adoption.name_of(project)!r} ({project.status.id}) stays in Keystone, because {cause}"
+    fate = _kept(project, cause)
+    log = f"{fate.resource} stays in Keystone, because {cause}"
     if project.deleting:
-        return (replace(detach(project), operation=WriteOperation.PATCH, log=log),)
+        return (replace(detach(project), operation=WriteOperation.PATCH, log=log, fate=fate),)
     # Patch without a resourceVersion check, because a conflict would not be retried once the ControlPlane is gone.
-    detaching = replace(detach_without_login(project, log), operation=WriteOperation.PATCH)
+    detaching = replace(detach_without_login(project, log), operation=WriteOperation.PATCH, fate=fate)
     if plane is not None:
         return (detaching,)
     body = reference_to(project)
@@ -87,7 +103,8 @@ def announced_deletion(project: Child, id_: str, observed: Observed) -> Write:
     title = f"project {adoption.name_of(project)!r} ({id_})"
     message = f"Deleting {title}{_of_order(observed)}. Any servers, volumes and networks in it remain in OpenStack."
     deletion = write(WriteOperation.DELETE, reference_to(project), log=f"deleting {title} in Keystone")
-    return replace(deletion, event=("DeletingProject", message))
+    cause = "its order has deletionPolicy: Delete" if observed.deletion_policy else "nothing showed that it is in use"
+    return replace(deletion, event=("DeletingProject", message), fate=Fate(title, is_kept=False, cause=cause))
 
 
 def check_usage(
@@ -108,10 +125,10 @@ def check_usage(
         return usage.wait(project, observed.now)
     (keeping,) = (cancellation,) if cancellation else keep_in_keystone(project, plane, cause)
     name = adoption.name_of(project) if cancellation is None else project.status.resource.get("name", "")
-    message = f"Retaining project {name!r} ({id_}){_of_order(observed)}, because {cause}."
-    return ChildState(
-        phase=Phase.WAITING, message=message, writes=(replace(keeping, event=("RetainingProject", message)),)
-    )
+    fate = Fate(f"project {name!r} ({id_})", is_kept=True, cause=cause)
+    message = f"Retaining {fate.resource}{_of_order(observed)}, because {cause}."
+    keeping = replace(keeping, event=("RetainingProject", message), fate=fate)
+    return ChildState(phase=Phase.WAITING, message=message, writes=(keeping,))
 
 
 def _of_order(observed: Observed) -> str:
@@ -132,6 +149,12 @@ class ProjectUsage:
         if self._errors and since and now - since >= PATIENCE:
             return f"it may be in use, which could not be checked for two minutes ({self._errors})"
         return ""
+
+    @property
+    def summary(self) -> str:
+        """Lists what is in use, and what is unknown. Empty if nothing is."""
+        counts = [f"{name}: {used}" for _, name, used in self._counts if used > 0]
+        return ", ".join([*counts, f"unknown ({self._errors})"] if self._errors else counts)
 
     def wait(self, project: Child, now: datetime) -> ChildState | None:
         """Delays the deletion while a service has not reported the usage. Returns None once all have."""

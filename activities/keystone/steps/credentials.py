@@ -3,6 +3,7 @@
 from dataclasses import dataclass
 from functools import partial
 
+from activities.delivery.passwords import generate
 from activities.api.children.removal import RemovalDecision
 from activities.api.kubernetes.kinds import KORC_APPLICATION_CREDENTIAL, KORC_PROJECT, SECRET
 from activities.api.orders.rotation import CredentialStatus
@@ -180,4 +181,4 @@ def _fill_secret(values: Values, body: Object) -> Object:
     if body["metadata"]["name"].endswith(LOGIN):
         return with_values(body, values)
     # Any other Secret belongs to a new application credential, so generate its secret value.
-    return with_values(body, {"value": secrets.generate()})
+    return with_values(body, {"value": generate()})

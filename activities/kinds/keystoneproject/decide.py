@@ -309,7 +309,7 @@ def _decide(
 ) -> Decision:
     plane = children.plane
     name = spec.effective_name(order.name)
-    resource = _managed_project(order, spec, children)
+    resource = _managed_project(order, spec, children, observed)
     if edited := updates.check_not_edited(order, resource, observed):
         return blocked_project_decision(plane, edited)
     spec_project = AllowedProject(name=name, domain_name=spec.effective_domain(plane.admin_domain))
@@ -354,7 +354,7 @@ def _describe_deletion_effect(spec: KeystoneProjectSpec, live: Child, plane: Con
 
 
 def _managed_project(
-    order: OrderRef, spec: KeystoneProjectSpec, children: ChildManifests
+    order: OrderRef, spec: KeystoneProjectSpec, children: ChildManifests, observed: Observed
 ) -> collisions.ManagedResource:
     """Describes the Project, the probe that searches for its name first, and the claim on that name."""
     plane = children.plane
@@ -364,6 +364,12 @@ def _managed_project(
         "Existing projects are never adopted. For a new project, order a different projectName. To use the"
         f" existing project, set existing: true and ask the platform team to run `{command}`."
     )
+    probe = observed.get(manifests.probe(children, name))
+    if probe and projects.owner_tag(order) in (probe.status.resource.get("tags") or ()):
+        remedy = (
+            "According to its tag, an earlier order of this namespace has left it. To recover it, set existing: true"
+            f" and ask the platform team to run `{command}`. For a new project, order a different projectName."
+        )
     return collisions.ManagedResource(
         child=manifests.project(children, name, spec.description),
         probe=manifests.probe(children, name),

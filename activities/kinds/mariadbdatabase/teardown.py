@@ -15,6 +15,7 @@ from functools import partial
 from http import HTTPStatus
 from typing import NamedTuple
 
+from activities.api.steps.decision import Fate
 from activities.api.children.model import Child
 from activities.api.children.removal import ChildDeclaration, RemovalDecision, decide_removal
 from activities.api.kubernetes.kinds import CERTIFICATE, DATABASE, MARIADB, SECRET
@@ -382,10 +383,22 @@ async def _remove(
             if error.sql != HELD:
                 raise
             return RemovalDecision(remaining=(removal.describe_locked_schema(deleted.name or ""), *decision.remaining))
-    await _perform(ctx, deleted, decide_schema_actions(state))
+    await _perform(ctx, deleted, actions := decide_schema_actions(state))
+    is_decided = state.progress is SchemaProgress.DROPPED or SchemaAction.KEEP_NAME in actions
+    if deleted.name and deleted.had_children and is_decided:
+        ctx.note_fate(_fate_of(deleted.name, state, ctx.spec.effective_policy))
     if not state.has_unrevoked_users and (ctx.plane_is_gone or not decision.remaining):
         await delete_record(ctx)
     return decision
+
+
+def _fate_of(name: str, state: SchemaState, policy: str) -> Fate:
+    is_kept = state.progress is not SchemaProgress.DROPPED
+    if is_kept == (policy != "Delete"):
+        cause = f"its order has deletionPolicy: {policy}"
+    else:
+        cause = "it is not certain to be the order's" if is_kept else "it was never used"
+    return Fate(f"schema {name!r}", is_kept=is_kept, cause=cause)
 
 
 async def _perform(ctx: DatabaseContext, deleted: DeletedSchema, actions: Iterable[SchemaAction]) -> None:

@@ -10,6 +10,7 @@ from datetime import UTC, datetime, timedelta
 from functools import partial
 from typing import Any
 
+from activities.api.steps.decision import Fate
 from activities.api.children.naming import CLAIMS, PREFIX
 from activities.api.children.removal import RemovalDecision, decide_removal
 from activities.api.kubernetes.kinds import LEASE
@@ -86,6 +87,12 @@ async def drop_or_retain_vhost(ctx: StepContext) -> RemovalDecision:
     decision = await _remove(ctx, decide)
     if vanished is not None and not decision.blockers:
         await retention.forget(ctx, vanished)
+    policy = f"its order has deletionPolicy: {'Delete' if drop else 'Retain'}"
+    if stays and not decision.blockers:
+        cause = "nothing shows that this order used it" if drop else policy
+        ctx.note_fate(Fate(f"vhost {stays!r}", is_kept=True, cause=cause))
+    elif drop and has_record and vanished is not None and not decision.blockers:
+        ctx.note_fate(Fate(f"vhost {vanished.vhost_name!r}", is_kept=False, cause=policy))
     if drop and stays and not decision.blockers and not ctx.read_only:
         text = (
             "vhost %r and its messages were kept in the broker, because there is no evidence that this order used it."

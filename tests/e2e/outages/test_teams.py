@@ -6,6 +6,8 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
+from tests.support.stack.people import editor
+from tests.support.stack.shell import Shell
 from activities.api.text.times import rfc3339
 from tests.support.stack.plane_sites import site_with
 from tests.support.stack.stage import condition, unique, until
@@ -149,3 +151,19 @@ async def test_end_date_revokes_a_prefix_also_after_downtime_and_only_a_later_da
 )
 async def test_mistake_is_rejected_by_its_name(campus, spec, named):
     assert named in await rejection(campus, spec)
+
+
+async def test_tenant_lists_and_resyncs_its_namespace_and_other_assignments_do_not_wake_it(campus, tmp_path):
+    async with editor(campus.stage, "team-a") as login:
+        tenant = Shell(campus.stage, tmp_path, **login)
+        await tenant.run("kubectl config set-context --current --namespace team-a")
+        listed = await tenant.run("c5c3-orders list")
+        assert ("showing only namespace team-a" in listed, campus.tenant.name in listed) == (True, True)
+        resynced = await tenant.run("c5c3-orders resync --all")
+        assert all(f"{order.workflow_id} is Ready" in resynced for order in campus.tenant.orders)
+    await campus.tenant.user.quiet()
+    passes = await campus.tenant.user.passes()
+    await campus.shell.run(f"c5c3-orders plane assign {campus.key} long-gone=member")
+    assert "No orders are affected" in await campus.shell.run(f"c5c3-orders plane unassign {campus.key} long-gone")
+    await campus.tenant.user.quiet()
+    assert await campus.tenant.user.passes() == passes

@@ -37,6 +37,7 @@ OUTPUTS = {
     "selftest -n a --plane a/cp --timeout 1": "order",
     "hand-over c": "no ControlPlane",
     "audit": "orders",
+    "offboard c --dry-run": "error",
     "report": "no namespace is assigned",
     "after-restore --dry-run": "no ControlPlane",
     "openbao all --url=https://127.0.0.1:1 --ca=/no --cert=/no --key=/no --token-file=/no": "/no",

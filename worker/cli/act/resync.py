@@ -3,9 +3,13 @@
 import asyncio
 import time
 from contextlib import suppress
+from functools import partial
 
 from rich.console import Console
 
+from worker.cli.arguments import Selection
+from worker.cli.cluster.reads import in_batches
+from worker.cli.listing import selecting
 from activities.api.kubernetes.meta import Model, find_condition
 from activities.api.orders.conditions import READY
 from activities.api.orders.identity import OrderRef
@@ -40,14 +44,41 @@ class ResyncResult(Model):
         return 0 if reasons.isdisjoint({*findings.REASONS, findings.UNCHECKED}) else 1
 
 
-async def run(clients: CliClients, *, ref: OrderRef, timeout: float, no_wait: bool, output: str) -> int:
-    result = await _resync(clients, ref, None if no_wait else timeout)
+class ResyncResults(Model):
+    """The result of `resync --all`."""
+
+    orders: list[ResyncResult]
+
+
+async def run(
+    clients: CliClients,
+    *,
+    ref: OrderRef | None = None,
+    selection: Selection | None = None,
+    timeout: float,
+    no_wait: bool,
+    output: str,
+) -> int:
+    refs = await _selected(clients, selection) if selection else [ref] if ref else []
+    results = await in_batches(_resync(clients, each, None if no_wait else timeout) for each in refs)
+    exit_code = max(result.exit_code for result in results)
     if output in show.DATA:
-        failure = "Keystone differs from the order, or has not responded" if result.exit_code else ""
-        show.print_data(result, output, failure)
+        failure = "Keystone differs from the order, or has not responded" if exit_code else ""
+        show.print_data(ResyncResults(orders=results) if selection else results[0], output, failure)
     else:
-        _print(show.console(), result)
-    return result.exit_code
+        for result in results:
+            _print(show.console(), result)
+    return exit_code
+
+
+async def _selected(clients: CliClients, selection: Selection) -> list[OrderRef]:
+    listed = await selecting.list_selected(clients, selection)
+    if listed.failed:
+        selecting.report_unread(listed, selection, clients.settings)
+        raise CommandError("nothing was changed, because not all orders could be listed")
+    if refs := [order.ref for order in listed.orders if not order.foreign]:
+        return refs
+    raise CommandError(f"no orders{selection.in_namespace}")
 
 
 async def _resync(clients: CliClients, ref: OrderRef, seconds: float | None) -> ResyncResult:

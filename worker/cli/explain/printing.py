@@ -67,6 +67,8 @@ def _print_title(console: Console, title: str) -> None:
 
 def _not_found_message(explain_report: ExplainReport) -> str:
     fact = "could not be read" if report.ORDER_PART in explain_report.failed else "order not found"
+    if (run := explain_report.run) and run.has_deleted_order and report.ORDER_PART not in explain_report.failed:
+        fact += f". It was deleted {age(run.started)} ago" + "".join(f". Its teardown {fate}" for fate in run.fates)
     if explain_report.children:
         fact += " (its child objects are listed below)"
     return f"{explain_report.workflow_id}: {fact}{orders.did_you_mean(explain_report.suggestions)}"

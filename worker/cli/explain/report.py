@@ -106,7 +106,7 @@ async def build_report(clients: CliClients, ref: OrderRef) -> ExplainReport:
         # Do not claim that the workflow is missing. The kubeconfig may point to a target cluster, whose orders have
         # different workflow IDs.
         has_no_open_run = False
-    is_absent = raw is None and ORDER_PART not in missing_sections.failed
+    is_absent = raw is None and ORDER_PART not in missing_sections.failed and not (run and run.has_deleted_order)
     return ExplainReport(
         workflow_id=ref.workflow_id,
         order=order,

@@ -47,6 +47,7 @@ class ExplainedStep(Model):
     next_try  the time of the next retry or poll
     queued    no worker has begun it yet
     read_uid  the uid of the order that it has read, if it is the first step
+    fates     what it has done with the data of a deleted order
     """
 
     name: str
@@ -59,6 +60,7 @@ class ExplainedStep(Model):
     next_try: datetime | None = None
     queued: bool = False
     read_uid: str = Field("", exclude=True)
+    fates: tuple[str, ...] = Field((), exclude=True)
 
 
 class Reconciliation(Model):
@@ -86,6 +88,15 @@ class ExplainedRun(Model):
     pending: tuple[ExplainedStep, ...] = ()
     untaken: datetime | None = None
     stuck: bool = False
+
+    @property
+    def has_deleted_order(self) -> bool:
+        return self.workflow_type.endswith("Teardown") and self.status == "Completed"
+
+    @property
+    def fates(self) -> list[str]:
+        """What these reconciliations have done with the order's project, schema or vhost, oldest first."""
+        return list(dict.fromkeys(fate for each in reversed(self.passes) for step in each.steps for fate in step.fates))
 
     @property
     def order_uids(self) -> set[str]:
@@ -212,6 +223,8 @@ async def _explain_step(
         outcome = _summarize_result(step.name, result)
         if step.name in _FIRST_STEPS:
             step = step.model_copy(update={"read_uid": _uid_in(result)})
+        elif isinstance(result, dict):
+            step = step.model_copy(update={"fates": tuple(result.get("data") or ())})
     elif end.HasField("activity_task_failed_event_attributes"):
         failed = True
         outcome = await _failure_message(client, end.activity_task_failed_event_attributes.failure)
@@ -236,6 +249,7 @@ def _summarize_result(name: str, result: Any) -> str:
     if not isinstance(result, dict):
         return "done"
     parts = [f"{verdict['type']} {verdict['status']} {verdict['reason']}" for verdict in _verdicts(result)]
+    parts += result.get("data") or ()
     parts += [f"remaining: {remainder}" for remainder in result.get("left") or ()]
     if result.get("trouble"):
         parts.append(str(result["trouble"]))

@@ -182,8 +182,14 @@ class OrderWatch:
 async def run(
     clients: CliClients, *, selection: Selection, not_ready: bool, reason: str | None, follow: bool, output: str
 ) -> int:
-    wanted = Filter(selection, not_ready, reason or "")
     all_orders = await selecting.list_selected(clients, selection)
+    is_denied = not all_orders.answered and any(failure.forbidden for failure in all_orders.unread)
+    if is_denied and not selection.namespace and (own := clients.context_namespace):
+        in_own = await selecting.list_selected(clients, selection._replace(namespace=own))
+        if in_own.answered:
+            print_stderr(f"showing only namespace {own}, because you may not list orders in all namespaces")
+            selection, all_orders = selection._replace(namespace=own), in_own
+    wanted = Filter(selection, not_ready, reason or "")
     order_list = all_orders.model_copy(update={"orders": tuple(filter(wanted.matches, all_orders.orders))})
     if follow and order_list.answered:
         selecting.report_unread(order_list, selection, clients.settings)

@@ -141,7 +141,7 @@ class EditResult(Model):
     quota_endpoints: dict[str, str] = Field(default_factory=dict)
 
 
-class _EditTarget(NamedTuple):
+class EditTarget(NamedTuple):
     clients: CliClients
     management: Cluster
     namespace: str
@@ -165,7 +165,7 @@ def run(
 
     async def edit() -> tuple[EditResult, list[str]]:
         management = (await clients.clusters()).management
-        return await command(_EditTarget(clients, management, namespace, name, dry_run), **given)
+        return await command(EditTarget(clients, management, namespace, name, dry_run), **given)
 
     edit_result, notes = run_connected(clients, edit)
     if output in show.DATA:
@@ -181,7 +181,7 @@ def run(
 
 
 async def assign(
-    target: _EditTarget,
+    target: EditTarget,
     *,
     entries: Sequence[Assignment],
     allow_services: Sequence[str],
@@ -215,12 +215,12 @@ async def assign(
     services = list(dict.fromkeys(services))
     if services:
         # Try the edit first, so that a CRD without quotas stores no entry without them, and gets no advice on URLs.
-        await _apply_edit(target._replace(dry_run=True), partial(edit, {}))
+        await apply_edit(target._replace(dry_run=True), partial(edit, {}))
     missing = [service for service in services if not getattr(before.spec.quota_endpoints, service)]
     urls = await quota_endpoints.look_up(target.management, before, missing)
     for warning in _replaced_roles(before, entries):
         print_stderr(warning)
-    edit_result, plane = await _apply_edit(target, partial(edit, urls))
+    edit_result, plane = await apply_edit(target, partial(edit, urls))
     notes = [
         *await _revoked_places(target, entries),
         *await _missing_places(target, edit_result),
@@ -244,7 +244,7 @@ async def assign(
 
 
 async def unassign(
-    target: _EditTarget, *, entries: Sequence[Assignment], withdraw_services: Sequence[str], fall_back_to_prefix: bool
+    target: EditTarget, *, entries: Sequence[Assignment], withdraw_services: Sequence[str], fall_back_to_prefix: bool
 ) -> tuple[EditResult, list[str]]:
     with_quotas = [entry for entry in entries if entry.quotas or entry.for_projects]
 
@@ -267,8 +267,8 @@ async def unassign(
             # Either no quota was ever set, or the CRD has dropped those of a manifest. Trying to set one shows which.
             assigned = filter(before.has_entry, with_quotas)
             trial = [Assignment(each.namespace, each.cluster, (), quotas=(_ANY_QUOTA,)) for each in assigned]
-            await _apply_edit(target._replace(dry_run=True), lambda editor: editor.assign(trial))
-    edit_result, plane = await _apply_edit(target, edit)
+            await apply_edit(target._replace(dry_run=True), lambda editor: editor.assign(trial))
+    edit_result, plane = await apply_edit(target, edit)
     # Skip entries for target clusters, because KeystoneServices exist only on the management cluster.
     namespaces = [entry.namespace for entry in entries if not (entry.cluster or entry.has_parts)]
     after = parse_plane(plane)
@@ -276,31 +276,33 @@ async def unassign(
     remaining += [f"warning: {text}" for text in AssignmentEditor.from_plane(plane).left_under_prefix(entries)]
     remaining += await _revoked_places(target, [entry._replace(expires="") for entry in entries if entry.expires])
     remaining += [f"warning: there was no {name} to remove" for name in absent]
-    return edit_result, [*_consequence_notes(edit_result), *remaining, *_managing_tool_warning(edit_result, plane)]
+    is_unused = await _has_no_children(target, edit_result)
+    consequences = ["No orders are affected."] if is_unused else _consequence_notes(edit_result)
+    return edit_result, [*consequences, *remaining, *_managing_tool_warning(edit_result, plane)]
 
 
 async def update_class(
-    target: _EditTarget, *, quota_class: str, limits: Sequence[Quota], removed: Sequence[Quota], remove_class: bool
+    target: EditTarget, *, quota_class: str, limits: Sequence[Quota], removed: Sequence[Quota], remove_class: bool
 ) -> tuple[EditResult, list[str]]:
     def edit(urls: dict[str, str], editor: AssignmentEditor) -> None:
         editor.edit_class(quota_class, limits, () if remove_class else removed)
         editor.add_endpoints(urls)
 
-    _, raw = await _apply_edit(target._replace(dry_run=True), partial(edit, {}))
+    _, raw = await apply_edit(target._replace(dry_run=True), partial(edit, {}))
     plane = parse_plane(raw)
     services = list(dict.fromkeys(quota.service for quota in limits))
     missing = [service for service in services if not getattr(plane.spec.quota_endpoints, service)]
     urls = await quota_endpoints.look_up(target.management, plane, missing)
-    edit_result, raw = await _apply_edit(target, partial(edit, urls))
+    edit_result, raw = await apply_edit(target, partial(edit, urls))
     notes = [*quota_endpoints.plaintext_warnings(parse_plane(raw), services), *_consequence_notes(edit_result)]
     return edit_result, [*notes, *_managing_tool_warning(edit_result, raw)]
 
 
-async def _read(target: _EditTarget) -> Object:
+async def _read(target: EditTarget) -> Object:
     return await live.read(target.management, target.namespace, target.name)
 
 
-async def _apply_edit(target: _EditTarget, edit: Callable[[AssignmentEditor], None]) -> tuple[EditResult, Object]:
+async def apply_edit(target: EditTarget, edit: Callable[[AssignmentEditor], None]) -> tuple[EditResult, Object]:
     """Applies `edit` to the live plane, again after a conflict. Returns the result and the plane as it is then."""
     key = f"{target.namespace}/{target.name}"
     for attempt in range(_ATTEMPTS):
@@ -338,7 +340,7 @@ async def _apply_edit(target: _EditTarget, edit: Callable[[AssignmentEditor], No
     raise CommandError(f"ControlPlane {key} keeps being modified by other clients, so nothing was changed: try again")
 
 
-def _dropped_field_error(target: _EditTarget, field: str, purpose: str) -> CommandError:
+def _dropped_field_error(target: EditTarget, field: str, purpose: str) -> CommandError:
     rest = "" if target.dry_run else " Any other changes were saved."
     return CommandError(
         f"cannot {purpose}, because the installed ControlPlane CRD drops {field}. The CRD from this release of"
@@ -346,7 +348,7 @@ def _dropped_field_error(target: _EditTarget, field: str, purpose: str) -> Comma
     )
 
 
-async def _patch(target: _EditTarget, plane: Object, spec: Object) -> Object:
+async def _patch(target: EditTarget, plane: Object, spec: Object) -> Object:
     body = {"metadata": {"resourceVersion": plane["metadata"]["resourceVersion"]}, "spec": spec}
     try:
         return await target.management.patch(CONTROL_PLANE, target.namespace, target.name, body, dry_run=target.dry_run)
@@ -389,7 +391,7 @@ def _replaced_roles(plane: ControlPlane, assignments: Sequence[Assignment]) -> l
     return warnings
 
 
-async def _revoked_places(target: _EditTarget, assignments: Sequence[Assignment]) -> list[str]:
+async def _revoked_places(target: EditTarget, assignments: Sequence[Assignment]) -> list[str]:
     """Warns about each of these namespaces whose access is revoked, if the user may list the revocations."""
     places = {(assignment.namespace, assignment.cluster): assignment.expires for assignment in assignments}
     with suppress(ClusterError):
@@ -427,7 +429,22 @@ def _shared_projects(editor: AssignmentEditor, entries: Sequence[Assignment]) ->
     return warnings
 
 
-async def _missing_places(target: _EditTarget, edit_result: EditResult) -> list[str]:
+async def _has_no_children(target: EditTarget, edit_result: EditResult) -> bool:
+    """True if the edit has only unassigned deleted namespaces, and none of their orders has left a claim."""
+    changes = [change for change in edit_result.changes if change.effect is not EditEffect.NONE]
+    if any(each.effect is not EditEffect.UNASSIGNED or each.cluster or is_prefix(each.namespace) for each in changes):
+        return False
+    with suppress(ClusterError):
+        for change in changes:
+            if await target.management.get(NAMESPACE, None, change.namespace):
+                return False
+        leases = (await target.management.list(LEASE, target.namespace, metadata_only=True))["items"] if changes else ()
+        owners = (target.clients.registry.labelled_order(lease["metadata"].get("labels") or {}) for lease in leases)
+        return bool(changes) and {each.namespace for each in changes}.isdisjoint(ref.namespace for ref in owners if ref)
+    return False
+
+
+async def _missing_places(target: EditTarget, edit_result: EditResult) -> list[str]:
     """Warns about newly assigned namespaces and clusters that do not exist, if the user may list them."""
     added = [
         change for change in edit_result.changes if change.effect in (EditEffect.ASSIGNED, EditEffect.SERVICES_ALLOWED)
@@ -518,7 +535,7 @@ def _projects_without_quotas(plane: ControlPlane, assignments: Sequence[Assignme
     return warnings
 
 
-async def _unknown_projects(target: _EditTarget, plane: ControlPlane, assignments: Sequence[Assignment]) -> list[str]:
+async def _unknown_projects(target: EditTarget, plane: ControlPlane, assignments: Sequence[Assignment]) -> list[str]:
     """Warns about each name in --for-project that applies to no project, if the user may list the projects."""
     if not any(assignment.for_projects for assignment in assignments):
         return []

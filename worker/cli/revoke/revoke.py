@@ -142,6 +142,19 @@ async def run(
     return 0 if result.complete else 1
 
 
+async def revoke_all(management: Cluster, plans: Sequence[RevokePlan], seconds: float) -> list[str]:
+    """Requests these revocations, and waits for them. Returns a description of each access that is left."""
+    requests = [await _request_revoke(management, plan) for plan in plans]
+    left = []
+    for outcome in map(_outcome, await _wait_for_requests(management, requests, seconds)):
+        accesses = [
+            f"{each.what} of {each.order}: {each.message.rstrip('.')}" for each in outcome.accesses if not each.done
+        ]
+        if not _is_complete(outcome):
+            left += accesses or [f"the revocation has not finished: {outcome.trouble or 'no worker has completed it'}"]
+    return left
+
+
 def _preview(registry: DeclaredKinds, plans: Sequence[RevokePlan], others: Sequence[str]) -> list[str]:
     lines = []
     for plan in plans:

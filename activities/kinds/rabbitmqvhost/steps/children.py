@@ -4,6 +4,7 @@ import asyncio
 from collections.abc import Awaitable, Callable
 from functools import partial
 
+from activities.delivery.passwords import generate
 from activities.api.children.manifests import ChildManifests, parse_generation
 from activities.api.kubernetes.kinds import BROKER_USER, BROKER_VHOST, SECRET
 from activities.api.kubernetes.meta import Meta
@@ -100,4 +101,4 @@ def _fill_user_secret(topology: Topology, body: Object) -> Object:
     if body["kind"] != SECRET:
         return body
     generation = parse_generation(body["metadata"]["name"].rpartition("-v")[2])
-    return with_values(body, {"username": topology.user_name(generation), "password": secrets.generate()})
+    return with_values(body, {"username": topology.user_name(generation), "password": generate()})

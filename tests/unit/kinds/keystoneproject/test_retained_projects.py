@@ -50,6 +50,7 @@ async def test_retained_project_stays_and_no_later_order_takes_it_back(story):
     reason, text = await reported(story, story.ref("one"))
     assert reason == "ProjectCollision"
     assert "`c5c3-orders plane assign openstack/cp team-a --project atlas`" in text
+    assert "an earlier order of this namespace has left it" in text
     assert "delete" not in text
 
 
