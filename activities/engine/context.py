@@ -7,7 +7,6 @@ from datetime import UTC, datetime
 from functools import partial
 from typing import Protocol, Self
 
-from activities.api.steps.decision import Fate
 from activities.api.children.manifests import ChildManifests
 from activities.api.children.model import Child
 from activities.api.children.ownership import OwnershipMarks
@@ -16,7 +15,7 @@ from activities.api.kubernetes.kinds import CONTROL_PLANE, EVENT, POD, Kind
 from activities.api.orders.declaration import DeclaredKinds, Inspection, OrderKind, own_claim
 from activities.api.orders.verdict import REFRESH_SECONDS, Outcome
 from activities.api.planes.controlplane import ControlPlane
-from activities.api.steps.decision import Decision, ObjectKey, fingerprint
+from activities.api.steps.decision import Decision, Fate, ObjectKey, fingerprint
 from activities.api.steps.payloads import STEP_DEADLINE, StepInput
 from activities.api.text.times import rfc3339
 from activities.clients.errors import ClusterError, Conflict

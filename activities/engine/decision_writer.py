@@ -7,7 +7,6 @@ from itertools import groupby
 
 from temporalio.exceptions import ApplicationError
 
-from activities.api.steps.decision import Fate
 from activities.api.children.model import Child
 from activities.api.children.ownership import OwnershipMarks
 from activities.api.children.removal import ChildDeclaration
@@ -15,7 +14,7 @@ from activities.api.kubernetes.kinds import Kind
 from activities.api.orders.identity import OrderRef
 from activities.api.planes.plane_spec import ServiceQuotas
 from activities.api.steps.concurrency import run_concurrently
-from activities.api.steps.decision import Observed, Write, WriteOperation
+from activities.api.steps.decision import Fate, Observed, Write, WriteOperation
 from activities.api.steps.payloads import TRANSPORT_RETRY_FAILED
 from activities.clients.errors import ClusterError, Conflict, error_context
 from activities.clients.kube.cluster import Object

@@ -1,8 +1,6 @@
 """Delivers Secrets. Decisions receive only the fingerprints of their values."""
 
 import logging
-import re
-import secrets
 from base64 import b64encode
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import replace
@@ -21,6 +19,7 @@ from activities.api.steps.decision import Body, Decision, ObjectKey, Observed, f
 from activities.clients.errors import ClusterError, error_context
 from activities.clients.kube.cluster import ClusterReader, Object
 from activities.delivery import backup, external_secrets
+from activities.delivery.passwords import generate
 from activities.delivery.steps import stores
 from activities.engine.context import StepContext
 

@@ -10,9 +10,8 @@ Deleting a child normally makes K-ORC delete its resource. A *detached* child le
 """
 
 from collections.abc import Mapping, Sequence
-from datetime import datetime, timedelta
-
 from dataclasses import replace
+from datetime import datetime, timedelta
 
 from activities.api.children.model import Child
 from activities.api.children.ownership import OwnershipMarks

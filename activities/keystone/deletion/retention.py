@@ -9,13 +9,22 @@ from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from difflib import get_close_matches
 
-from activities.api.steps.decision import Fate
 from activities.api.children.model import Child
 from activities.api.children.state import ChildState, Phase
 from activities.api.orders.identity import OrderRef
 from activities.api.planes.controlplane import ControlPlane
 from activities.api.planes.plane_spec import SERVICE_NAMES, ServiceQuotas
-from activities.api.steps.decision import Observed, Write, WriteOperation, annotate, mention, patch, reference_to, write
+from activities.api.steps.decision import (
+    Fate,
+    Observed,
+    Write,
+    WriteOperation,
+    annotate,
+    mention,
+    patch,
+    reference_to,
+    write,
+)
 from activities.api.text.times import parse_rfc3339, rfc3339
 from activities.keystone import projects
 from activities.keystone.children import adoption

@@ -3,7 +3,6 @@
 from dataclasses import dataclass
 from functools import partial
 
-from activities.delivery.passwords import generate
 from activities.api.children.removal import RemovalDecision
 from activities.api.kubernetes.kinds import KORC_APPLICATION_CREDENTIAL, KORC_PROJECT, SECRET
 from activities.api.orders.rotation import CredentialStatus
@@ -12,7 +11,7 @@ from activities.api.steps.concurrency import run_concurrently
 from activities.api.steps.decision import Decision, Observed
 from activities.clients.kube.cluster import Object
 from activities.delivery.overlap import CREDENTIAL
-from activities.delivery.steps import secrets
+from activities.delivery.passwords import generate
 from activities.delivery.steps.secrets import Values, fingerprints, request_generation, with_values
 from activities.engine.context import StepContext
 from activities.engine.projection import Projection

@@ -15,13 +15,12 @@ from functools import partial
 from http import HTTPStatus
 from typing import NamedTuple
 
-from activities.api.steps.decision import Fate
 from activities.api.children.model import Child
 from activities.api.children.removal import ChildDeclaration, RemovalDecision, decide_removal
 from activities.api.kubernetes.kinds import CERTIFICATE, DATABASE, MARIADB, SECRET
 from activities.api.planes.openbao import CLIENT
 from activities.api.steps.concurrency import run_concurrently
-from activities.api.steps.decision import Observed, parse_child
+from activities.api.steps.decision import Fate, Observed, parse_child
 from activities.clients.errors import ClusterError, NotServed, OpenBaoError, UsersNotRevoked
 from activities.delivery.secret import DELIVERED_SECRET
 from activities.engine.context import StepContext

@@ -10,13 +10,12 @@ from datetime import UTC, datetime, timedelta
 from functools import partial
 from typing import Any
 
-from activities.api.steps.decision import Fate
 from activities.api.children.naming import CLAIMS, PREFIX
 from activities.api.children.removal import RemovalDecision, decide_removal
 from activities.api.kubernetes.kinds import LEASE
 from activities.api.orders.verdict import not_ready
 from activities.api.steps.concurrency import run_concurrently
-from activities.api.steps.decision import Observed
+from activities.api.steps.decision import Fate, Observed
 from activities.clients.errors import StepError
 from activities.delivery.external_secrets import BACKUPS
 from activities.delivery.secret import DELIVERED_SECRET

@@ -7,21 +7,18 @@ from contextlib import asynccontextmanager
 
 import pytest
 
-from deploy.local.parts import planes
-from tests.support.stack.previews import restoring_assignments
-from tests.support.stack.stage import CP, PLANES, until
-from tests.support.stack.vhosts import Vhost
 from deploy.local import kube
+from deploy.local.parts import planes
 from tests import ROOT
 from tests.support.pages import commands_under
 from tests.support.stack import intruder
 from tests.support.stack.api_servers import needs_linux
 from tests.support.stack.people import editor
-from tests.support.stack.previews import namespaces
+from tests.support.stack.previews import namespaces, restoring_assignments
 from tests.support.stack.shell import Shell
-from tests.support.stack.stage import unique
+from tests.support.stack.stage import CP, PLANES, unique, until
 from tests.support.stack.tenants import Tenant
-from tests.support.stack.vhosts import needs_broker
+from tests.support.stack.vhosts import Vhost, needs_broker
 
 pytestmark = [pytest.mark.timeout(900), needs_broker, needs_linux]
 
@@ -106,7 +103,9 @@ async def test_offboard_leaves_nothing_of_a_team_although_it_is_killed_after_eac
         settings = site.admin.cloud()
         variables = {f"OS_{key.upper()}": value for key, value in settings["auth"].items()}
         shell = Shell(stage, site.home, **variables, OS_CACERT=settings["cacert"], OS_AUTH_TYPE="password")
-        (revoke,), (delete,) = (commands_under(PAGE, title) for title in ("Revoke the team's access", "Delete everything"))
+        (revoke,), (delete,) = (
+            commands_under(PAGE, title) for title in ("Revoke the team's access", "Delete everything")
+        )
         revoke, delete = revoke.strip(), delete.strip()
 
         before = writes_of_the_cli(stage)
@@ -139,7 +138,9 @@ async def test_offboard_leaves_nothing_of_a_team_although_it_is_killed_after_eac
     await shell.run(f"c5c3-orders audit --plane {site.key}")
     explained = await shell.run(f"! c5c3-orders explain {database.workflow_id}")
     assert f"kept schema '{database.schema}', because" in " ".join(explained.split())
-    await shell.run(re.search(f"Kept schema {database.schema}. To delete it: (.*)", output)[1].replace("mariadb -e", "true"))
+    await shell.run(
+        re.search(f"Kept schema {database.schema}. To delete it: (.*)", output)[1].replace("mariadb -e", "true")
+    )
 
     async with namespaces(stage, "maps"):
         assert "was created again" in await shell.run(f"! {delete} --yes")
@@ -168,7 +169,12 @@ async def test_offboard_keeps_each_project_that_others_may_use(cloud, site):
         assert (await cloud.request(tenant, "network", "POST", "/v2.0/rbac-policies", policy))[0] == 201
 
         output = await site.shell.run(f"! {offboard}", seconds=300)
-        causes = {"shared": "shared with team-a", "manual": "manually granted", "taken": "409", "rbac": "shares network"}
+        causes = {
+            "shared": "shared with team-a",
+            "manual": "manually granted",
+            "taken": "409",
+            "rbac": "shares network",
+        }
         for part, cause in causes.items():
             assert re.search(rf"^Kept project .*{ids[part]}\), because .*{cause}", output, re.M), output
         assert await keystone.users(name=squatter["name"]) == [squatter]

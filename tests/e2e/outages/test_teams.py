@@ -6,10 +6,10 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from tests.support.stack.people import editor
-from tests.support.stack.shell import Shell
 from activities.api.text.times import rfc3339
+from tests.support.stack.people import editor
 from tests.support.stack.plane_sites import site_with
+from tests.support.stack.shell import Shell
 from tests.support.stack.stage import condition, unique, until
 
 pytestmark = pytest.mark.timeout(900)

@@ -6,7 +6,7 @@ import pytest
 from openstack.network.v2.router import Router
 
 from activities.api.kubernetes.kinds import KEYSTONE_PROJECT
-from activities.kinds.registry import REGISTRY
+from tests.support.registry import REGISTRY
 from tests.support.stories.known import in_memory
 from tests.support.stories.sharing import Sharing
 from worker.cli.audit.inventory import read_inventory
@@ -54,7 +54,9 @@ async def test_project_stays_while_another_namespace_uses_it_or_may_use_it(story
 @story_test
 async def test_existing_project_and_a_forged_status_give_a_team_no_project(story):
     ref = story.ref("two-project")
-    await story.admin.patch(KEYSTONE_PROJECT, ref.namespace, ref.name, {"status": {"projectID": "f" * 32}}, sub="status")
+    await story.admin.patch(
+        KEYSTONE_PROJECT, ref.namespace, ref.name, {"status": {"projectID": "f" * 32}}, sub="status"
+    )
     team = await team_of(story, "two")
     assert (team.created_ids, len(team.children)) == (frozenset(), 1)
     assert team.project(row(story.allowed), (), []).obstacle == "it is shared with team-a"

@@ -3,13 +3,9 @@
 import asyncio
 import time
 from contextlib import suppress
-from functools import partial
 
 from rich.console import Console
 
-from worker.cli.arguments import Selection
-from worker.cli.cluster.reads import in_batches
-from worker.cli.listing import selecting
 from activities.api.kubernetes.meta import Model, find_condition
 from activities.api.orders.conditions import READY
 from activities.api.orders.identity import OrderRef
@@ -21,8 +17,11 @@ from activities.clients.kube.clusters import BadKubeconfig
 from activities.keystone.lookups import findings
 from worker.cli.act import fallback
 from worker.cli.act.annotations import ATTEMPTS, SelectedOrder, timeout_with_progress
+from worker.cli.arguments import Selection
 from worker.cli.cluster import orders
 from worker.cli.cluster.clients import CliClients
+from worker.cli.cluster.reads import in_batches
+from worker.cli.listing import selecting
 from worker.cli.output import show
 from worker.cli.output.errors import CommandError, print_stderr
 

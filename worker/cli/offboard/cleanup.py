@@ -31,9 +31,10 @@ from worker.cli.offboard.team import TeamProject
 from worker.cli.output.errors import CommandError
 from worker.cli.output.names import join_truncated
 
-_CLEANED = frozenset(
-    {"compute", "block-storage", "network", "image", "orchestration", "dns", "key-manager", "load-balancer", "object-store"}
-)  # fmt: skip
+_CLEANED = frozenset({
+    "compute", "block-storage", "network", "image", "orchestration", "dns", "key-manager", "load-balancer",
+    "object-store",
+})  # fmt: skip
 """The service types for which openstacksdk has a cleanup."""
 _WITHOUT_RESOURCES = frozenset({"identity", "placement"})
 _MEMBER_ROLES = frozenset({"member", "reader"})
@@ -120,20 +121,22 @@ class Cloud:
         password = generate()
         fields = {"name": temporary_name(project.id), "domain_id": self._domain_id(project.plane), _MARK: project.id}
         role = self._only("role", self.keystone.list_all("/roles", name="member"), "member")
-        user = self._send("POST", "/users", {"user": {**fields, "password": password, "options": _USER_OPTIONS}})["user"]
+        user = self._send("POST", "/users", {"user": {**fields, "password": password, "options": _USER_OPTIONS}})[
+            "user"
+        ]
         try:
             self._send("PUT", f"/projects/{project.id}/users/{user['id']}/roles/{role['id']}")
             auth = {"user_id": user["id"], "password": password, "project_id": project.id}
             session, token = login.connect(replace(self._admin, auth=auth, overridden=()))
             with closing(session.session):
                 check_member_token(token, project.id)
-                others = {row["service_type"] for row in ServiceTypes().services} - self._services
                 region = from_session(
                     session,
                     region_name=self._admin.service_region or self._admin.region or project.plane.region,
                     interface=self._admin.interface,
-                    **{f"has_{type_.replace('-', '_')}": False for type_ in others},
                 )
+                for type_ in {row["service_type"] for row in ServiceTypes().services} - self._services:
+                    region.disable_service(type_)
                 with closing(Connection(config=region)) as member:
                     yield member
         except (SDKException, ClientException) as error:

@@ -56,7 +56,9 @@ async def run(
 ) -> int:
     admin = config.load(os_cloud)
     clusters = await clients.clusters()
-    plans = await plan_revocation(clusters, clients.registry, namespace, cluster, "", undo=False, disable_projects=False)
+    plans = await plan_revocation(
+        clusters, clients.registry, namespace, cluster, "", undo=False, disable_projects=False
+    )
     # A revocation may have outlasted its ControlPlanes.
     if not (plans := [plan for plan in plans if plan.planes]):
         raise CommandError("nothing was changed, because the namespace's ControlPlane no longer exists")
@@ -166,7 +168,9 @@ class Offboarding:
             )
 
     async def read_projects(self) -> None:
-        found = await asyncio.to_thread(lambda: list(chain(*map(self._projects_of, self.teams, self.records))))
+        found = await asyncio.to_thread(
+            lambda: list(chain(*map(self._projects_of, self.teams, self.records, strict=True)))
+        )
         # A tag may name a project that the ControlPlanes of another namespace know as the team's.
         ranked = sorted(found, key=lambda each: not each.obstacle)
         self.projects = sorted({each.id: each for each in ranked}.values(), key=lambda each: each.name)
@@ -275,7 +279,9 @@ class Offboarding:
         deadline = time.monotonic() + self.seconds
         while names := pending():
             if time.monotonic() > deadline:
-                raise CommandError(f"timed out waiting for {what}. Run `{cli()} explain {quote(names[0])}`, and then this command again")
+                raise CommandError(
+                    f"timed out waiting for {what}. Run `{cli()} explain {quote(names[0])}`, and then try again"
+                )
             await asyncio.sleep(_POLL_SECONDS)
             await self.read()
 

@@ -58,7 +58,9 @@ class ManualRole(NamedTuple):
     @property
     def removal(self) -> str:
         options = ["--project", self.project_id, f"--{self.noun}", self.subject["id"]]
-        return shlex.join(["openstack", "role", "remove", *options, *["--inherited"] * self.is_inherited, self.role["id"]])
+        return shlex.join(
+            ["openstack", "role", "remove", *options, *["--inherited"] * self.is_inherited, self.role["id"]]
+        )
 
 
 @dataclass(frozen=True)

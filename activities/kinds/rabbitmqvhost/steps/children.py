@@ -4,7 +4,6 @@ import asyncio
 from collections.abc import Awaitable, Callable
 from functools import partial
 
-from activities.delivery.passwords import generate
 from activities.api.children.manifests import ChildManifests, parse_generation
 from activities.api.kubernetes.kinds import BROKER_USER, BROKER_VHOST, SECRET
 from activities.api.kubernetes.meta import Meta
@@ -12,7 +11,7 @@ from activities.api.planes.controlplane import ControlPlane
 from activities.api.steps.decision import ObjectKey, Observed
 from activities.clients import rabbitmq
 from activities.clients.kube.cluster import Object
-from activities.delivery.steps import secrets
+from activities.delivery.passwords import generate
 from activities.delivery.steps.secrets import with_values
 from activities.engine.context import StepContext
 from activities.engine.projection import DecisionWithWrites, Projection
