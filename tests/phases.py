@@ -250,7 +250,7 @@ PROVE = (
             *_files("e2e/outages", "passing_lockout", "nova", "retired_role", "gateway", "rotation", "controllers"),
             *_files("e2e/tools", "other_services", "placement"),
             *_files("e2e/outages", "fake_korc", "quota_commands", "team_deletion", "missing_import", "catalog_entries"),
-            *_files("e2e/outages", "projects_in_use", "teams", "quota_classes", "report"),
+            *_files("e2e/outages", "projects_in_use", "teams", "quota_classes", "report", "team_tutorial"),
         ),
         processes=4,
         audits=_AUDITS,
