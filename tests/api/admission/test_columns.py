@@ -60,11 +60,12 @@ EXPECTED: dict[str, tuple[list[tuple[str, str]], Object, Object, list[object]]] 
             ("Project", "string"),
             ("Role", "string"),
             ("Group", "string"),
+            ("Person", "string"),
             ("Age", "date"),
         ],
         {**REFS, "role": "member"},
         {"conditions": [READY]},
-        ["True", "cp", "reader", "reporting", "member", None],
+        ["True", "cp", "reader", "reporting", "member", None, None],
     ),
     "KeystoneApplicationCredential": (
         [

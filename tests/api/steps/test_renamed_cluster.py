@@ -53,7 +53,9 @@ async def test_cluster_that_is_renamed_as_the_manual_says_keeps_its_orders(world
     secret = await world.clusters.registration(TARGET)
     await world.admin.delete(SECRET, world.order_ns, TARGET, secret["metadata"]["uid"])
     assert (await world.reconcile(new)).made_on == TARGET
-    assert (await world.reason(new), await world.names()) == (reasons.PROVISIONED, children)
+    # The probe precedes the update of the tag that names the project's cluster.
+    probe = children[0].removesuffix("project") + "tags-probe"
+    assert (await world.reason(new), await world.names()) == (reasons.PROVISIONED, [*children, probe])
     await world.removed(new)
     assert (await world.names(), await world.leases()) == ([], [])
 

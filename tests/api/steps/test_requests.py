@@ -55,11 +55,8 @@ async def test_teardown_deletes_the_project_confirms_that_and_then_releases_the_
     print(len(asked), "requests:", *asked, sep="\n  ")
     assert removal.remaining == ()
     assert await world.find(ref) is None
-    # The deletion of a proof conflicts if K-ORC has just written to it, and is then repeated with the other probes.
+    # The deletion of the record conflicts if K-ORC has just written to it, and is then repeated.
     written = [f"{one.verb} {one.resource}" for one in asked if one.verb in WRITES and one.code != 409]
-    assert written[:2] == ["patch projects", "delete projects"]  # the record, and the project
-    confirming = written[2:-3]
-    searched = ["create domains", "create projects", "create domains"]  # the search between two proofs
-    assert [each for each in confirming if each.startswith("create")] == searched
-    assert sorted(confirming) == sorted([*searched, *["delete domains", "delete projects"] * 2])
-    assert written[-3:] == ["create events", "deletecollection leases", "update keystoneprojects"]
+    # K-ORC's receipt confirms the deletion, so no search follows it.
+    record, project = ["patch projects", "delete projects"], ["delete projects", "create events"]
+    assert written == [record[0], *project, record[1], "deletecollection leases", "update keystoneprojects"]

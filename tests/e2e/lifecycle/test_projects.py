@@ -34,7 +34,8 @@ async def test_order_creates_a_project_and_its_deletion_leaves_nothing(place: Pl
         "managementPolicy": "managed",
         "cloudCredentialsRef": {"secretName": "cp-admin-password-cloud", "cloudName": "admin"},
         "resource": {
-            "name": order.name, "domainRef": "cp-domain-default", "tags": [f"c5c3-order-{live['metadata']['uid']}"],
+            "name": order.name, "domainRef": "cp-domain-default",
+            "tags": [f"c5c3-order-{live['metadata']['uid']}", "c5c3-namespace=team-a"],
         },
     }  # fmt: skip
     for child in await order.children():

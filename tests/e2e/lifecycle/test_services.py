@@ -27,13 +27,8 @@ from tests.support.stack.stage import Object, Stage, condition, until
 
 pytestmark = pytest.mark.timeout(900)
 Register = Callable[..., Service]
-DELETED_BEFORE = (
-    ("roleassignments", "roles"),
-    ("roleassignments", "users"),
-    ("endpoints", "services"),
-    ("users", "projects"),
-)
-"""K-ORC's kinds in deletion order."""
+DELETED_BEFORE = (("endpoints", "services"), ("users", "projects"))
+"""K-ORC's kinds in deletion order. The user's deletion covers its roles, so those may be deleted at any time."""
 
 
 @pytest.mark.row("A01", "A18", "C03", "S02", "S15")

@@ -15,6 +15,7 @@ from tests.support.stack import intruder
 from tests.support.stack.api_servers import needs_linux
 from tests.support.stack.people import editor
 from tests.support.stack.previews import namespaces, restoring_assignments
+from tests.support.stack.quota_services import assign
 from tests.support.stack.shell import Shell
 from tests.support.stack.stage import CP, PLANES, unique, until
 from tests.support.stack.tenants import Tenant
@@ -88,6 +89,7 @@ async def test_offboard_leaves_nothing_of_a_team_although_it_is_killed_after_eac
     database = intruder.database(stage, namespace="maps", cluster="management", policy="Retain")
     vhost = Vhost(stage, "RabbitMQVhost", unique("bus"), "maps", "management", CP, {})
     await site.shell.run(f"c5c3-orders plane assign {site.key} maps=member --user-domain Default")
+    await assign(site, "compute.cores=20", "volume.gigabytes=20", "network.router=5", entry="maps")
     async with restoring_assignments(stage), namespaces(stage, "maps"):
         await site.shell.run(f"c5c3-orders plane assign {CP.namespace}/{CP.name} maps")
         await tenant.ready()
@@ -97,7 +99,6 @@ async def test_offboard_leaves_nothing_of_a_team_although_it_is_killed_after_eac
         project_id = await fill(cloud, site, tenant)
         project_ids = {project_id, (await second.status())["projectID"]}
         delivered = await tenant.credential.delivered()
-        await intruder.pause(tenant.credential)
 
         # The administrator's password is in the environment, as it is after sourcing an openrc file.
         settings = site.admin.cloud()
@@ -117,6 +118,7 @@ async def test_offboard_leaves_nothing_of_a_team_although_it_is_killed_after_eac
         assert not await tenant.credential.logs_in(delivered)
         assert await resources_of(cloud, site, project_id) == {"networks": 1, "floatingips": 1, "volumes": 1}
 
+        await intruder.pause(tenant.credential)
         await kill_at(shell, f"{delete} --yes", "Revoked the access")
         running = asyncio.create_task(shell.run(f"cd; {delete} --yes & echo $! > pid; wait || true", seconds=300))
         await until(lambda: temporary_users(stage), bool, 120)

@@ -6,6 +6,7 @@ import pytest
 
 from tests.support.stack import intruder
 from tests.support.stack.api_servers import needs_linux
+from tests.support.stack.quota_services import assign
 from tests.support.stack.stage import unique
 from tests.support.stack.vhosts import needs_broker
 
@@ -19,6 +20,8 @@ async def report(site, plane, *, fails=False):
 
 async def test_report_has_the_usage_of_live_and_retained_projects_also_without_nova(cloud, site):
     await site.shell.run(f"c5c3-orders plane assign {site.key} team-a@edge-1=member")
+    await assign(site, "compute.cores=20", "volume.gigabytes=20", "network.router=5")
+    await site.tenant.project.reads("QuotasReady", "QuotasSet")
     await cloud.create(site.tenant, "volume")
     async with site.team(cluster="target") as far:
         far.project.spec["deletionPolicy"] = "Retain"

@@ -94,6 +94,9 @@ class Cloud:
             while True:
                 _, errors = _clean(member, project.id, dry_run=False)
                 left, unlisted = _clean(member, project.id, dry_run=True)
+                if "network" in self._services:
+                    # The cleanup does not mention a network that it skips because of a port, as it does with OVN.
+                    left = left or [f"Network {each.id}" for each in member.network.networks(project_id=project.id)]
                 problem = next(iter(unlisted), "") or join_truncated(left) or self.usage(project)
                 if not problem:
                     return ""
@@ -117,7 +120,7 @@ class Cloud:
         return (self.keystone.get("user", user["id"]) or {}).get(_MARK) == project_id
 
     @contextmanager
-    def _as_member(self, project: TeamProject) -> Iterator[Connection]:
+    def _as_member(self, project: TeamProject) -> Iterator[Any]:
         password = generate()
         fields = {"name": temporary_name(project.id), "domain_id": self._domain_id(project.plane), _MARK: project.id}
         role = self._only("role", self.keystone.list_all("/roles", name="member"), "member")

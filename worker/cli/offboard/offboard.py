@@ -14,6 +14,7 @@ from typing import NamedTuple
 from activities.api.kubernetes import kinds
 from activities.api.orders.declaration import DeclaredKinds
 from activities.api.planes.controlplane import PAUSED, ControlPlane
+from activities.api.planes.plane_spec import SERVICE_NAMES
 from activities.api.text.commands import on_one_line
 from activities.clients.kube.cluster import Cluster, Object
 from activities.clients.kube.clusters import Clusters
@@ -212,6 +213,8 @@ class Offboarding:
     def _contents(self, project: TeamProject) -> Iterator[str]:
         if project.usage:
             yield f"  - resources: {project.usage}"
+        if unasked := [SERVICE_NAMES[service] for service, url in project.plane.spec.quota_endpoints if not url]:
+            yield f"  - resources in {', '.join(unasked)} are not counted, because quotaEndpoints has no URL for that"
         for role in project.manual_roles:
             yield f"  - manually granted {role}. To remove it: {role.removal}"
 
