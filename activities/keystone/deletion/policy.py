@@ -127,6 +127,8 @@ class _KorcPolicy(ControllerPolicy):
 
     def describe(self, child: Child) -> str:
         cause = korc.CAUSE if korc.blocks_deletion(child) else korc.quote_latest_message(child)
+        if child.kind in revocation.PROBED and korc.reports_outage(korc.latest_message(child)):
+            cause += f"; {revocation.PROBED[child.kind].message}"
         return cause + choice_of_login.describe_admin_denial(child) + korc.describe_restored(child)
 
     def wake(self, child: Child, observed: Observed, *, is_teardown: bool) -> tuple[Write, ...]:

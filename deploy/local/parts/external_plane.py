@@ -78,13 +78,14 @@ async def provide_client(stack: Stack) -> None:
     link.symlink_to(await venvs.provide(stack.home, "openstack") / "bin" / "openstack")
 
 
-async def allow_people(stack: Stack) -> None:
-    """Lets orders in team-ext grant roles to the accounts of Keystone's default domain."""
+async def allow_people(stack: Stack, *, is_allowed: bool = True) -> None:
+    """Sets whether orders in team-ext may grant roles to the accounts of Keystone's default domain."""
     plane = await kube.get(stack, "management", "controlplanes.c5c3.io", NAMESPACE, NAME) or {}
-    entries = [
-        entry | {"allowedUserDomains": ["Default"]} if entry["namespace"] == "team-ext" else entry
-        for entry in plane["spec"]["namespaceAssignments"]
-    ]
+    entries = plane["spec"]["namespaceAssignments"]
+    for entry in (entry for entry in entries if entry["namespace"] == "team-ext"):
+        entry.pop("allowedUserDomains", None)
+        if is_allowed:
+            entry["allowedUserDomains"] = ["Default"]
     change = {"spec": {"namespaceAssignments": entries}}
     await kube.patch(stack, "management", "controlplanes.c5c3.io", NAMESPACE, NAME, change)
 

@@ -27,7 +27,8 @@ async def test_each_documented_way_of_taking_access_away_ends_that_access(real_s
         Ordered(real_stack, kind, name, "team-ext", "management", PLANE, {})
         for kind, name in (("KeystoneUser", "shop-owner"), ("KeystoneApplicationCredential", "shop-app"))
     )
-    revoke, undo, *leaks, one_user = blocks(ROOT / "docs/how-to/take-access-away.md", "sh")
+    page = ROOT / "docs/how-to/take-access-away.md"
+    revoke, undo, *leaks, one_user = (block for block in blocks(page, "sh") if not block.excused)
 
     async def logins():
         return [bool(await order.logs_in()) for order in (user, credential)]

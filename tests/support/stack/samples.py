@@ -3,7 +3,8 @@
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager
 
-from deploy.local.demo.orders import Sample
+from deploy.local.demo.orders import PERSON, Sample
+from deploy.local.parts.external_plane import allow_people
 from tests.support.stack.stage import Stage, until
 
 
@@ -21,6 +22,8 @@ async def placed(stage: Stage, samples: Sequence[Sample], *, apply: bool = True)
         return [sample.name for sample in samples if await sample.read(stage.stack)]
 
     try:
+        if PERSON in samples:
+            await allow_people(stage.stack)
         if apply:
             for sample in samples:
                 await sample.place(stage.stack)
@@ -30,3 +33,6 @@ async def placed(stage: Stage, samples: Sequence[Sample], *, apply: bool = True)
         for sample in samples:
             await sample.delete(stage.stack)
         await until(remaining, lambda names: not names, pause=1)
+        if PERSON in samples:
+            # The upgrade tests run an earlier release on this stack, which rejects the key.
+            await allow_people(stage.stack, is_allowed=False)

@@ -35,7 +35,7 @@ class NewFields:
 
 @asynccontextmanager
 async def new_fields(stage: Stage, plane: Plane) -> AsyncIterator[NewFields]:
-    """After the block the orders are deleted, and both projects have to be exactly as they were at its start."""
+    """After the block the orders are deleted, and both projects have to be as before, apart from the owner's tag."""
     api = stage.keystone
     team = Tenant(stage, unique("existing"), plane=plane)
     existing = await api.create("projects", name=team.name, domain_id="default", description="By hand", tags=["old"])
@@ -55,7 +55,9 @@ async def new_fields(stage: Stage, plane: Plane) -> AsyncIterator[NewFields]:
         yield orders
         login = await team.credential.delivered()
         await team.remove()
-        assert await rows() == before
+        untouched, retained = await rows()
+        assert set(retained["tags"]) == {*before[1]["tags"], "c5c3-namespace=team-a"}
+        assert [untouched, retained | {"tags": before[1]["tags"]}] == before
         assert not await team.credential.logs_in(login)
         assert await api.assignments(project=existing["id"]) == []
     finally:
