@@ -1,5 +1,6 @@
 """Each way in which `offboard` could delete someone else's project or resource."""
 
+from dataclasses import replace
 from types import SimpleNamespace
 
 import pytest
@@ -7,12 +8,14 @@ from openstack.network.v2.router import Router
 
 from activities.api.kubernetes.kinds import KEYSTONE_PROJECT
 from tests.support.registry import REGISTRY
+from tests.support.stories.audited import AuditedTenant
 from tests.support.stories.known import in_memory
 from tests.support.stories.sharing import Sharing
 from worker.cli.audit.inventory import read_inventory
 from worker.cli.offboard.cleanup import belongs_to, check_member_token, cleanable_services
 from worker.cli.offboard.team import Team
 from worker.cli.output.errors import CommandError
+from worker.cli.report.rows import project_children
 
 story_test = in_memory(Sharing)
 
@@ -92,6 +95,22 @@ async def test_project_is_unretained_until_its_child_has_the_record(story):
     await story.edit_plane(namespaceAssignments=[{"namespace": "team-a", "retainProjects": True}])
     await story.turns(2, 1)
     assert (await team_of(story)).unretained == []
+
+
+@story_test
+async def test_same_namespace_name_on_another_cluster_or_of_another_plane_is_another_team(story):
+    team = await team_of(story)
+    assert replace(team, clusters=frozenset({"edge-1"})).created_ids == frozenset()
+    assert replace(team, planes=(await team_of(story, "two")).planes).created_ids == frozenset()
+
+
+@in_memory(AuditedTenant)
+async def test_project_of_a_service_is_never_deleted(story):
+    inventory = await read_inventory(story.world.clusters, REGISTRY)
+    (owned,) = (each for each in project_children(inventory, REGISTRY) if each.ref.kind == "KeystoneService")
+    team, id_ = Team(owned.ref.namespace, frozenset({""}), inventory.planes, inventory, REGISTRY), owned.child.status.id
+    assert id_ not in team.created_ids
+    assert "KeystoneService" in team.project(row(id_), [id_], []).why_kept([id_])
 
 
 @pytest.mark.parametrize(("project", "role"), [("other", "member"), ("own", "Admin"), ("own", "service")])

@@ -1,18 +1,23 @@
 """Which end dates revoke a namespace and give it back, and which edits of a ControlPlane wake an order."""
 
 from datetime import UTC, datetime, timedelta
+from types import SimpleNamespace
 
 import pytest
 
+from activities.api.kubernetes.kinds import CONTROL_PLANE, LEASE
 from activities.api.orders import gates
 from activities.api.orders.identity import OrderRef
-from activities.api.planes.controlplane import parse_plane
+from activities.api.planes.controlplane import PAUSED, parse_plane
 from activities.api.planes.plane_spec import parse_entry
 from activities.api.revoke.request import RevokeRequest
 from activities.keystone.projects import quotas_of_project
 from activities.revoke.end_dates import next_request
+from tests.support.fakes.apiserver import FakeApiServer
 from tests.support.registry import REGISTRY
+from watcher.index.orders import OrderIndex
 from watcher.index.planes import PlaneViews
+from watcher.periodic.end_dates import EndDates, Tenant
 
 NOW = datetime(2027, 4, 1, tzinfo=UTC)
 PAST, FUTURE = {"expiresAt": "2027-03-31T23:00:00+01:00"}, {"expiresAt": "2027-04-02T00:00:00Z"}
@@ -91,3 +96,17 @@ def test_edit_of_a_class_wakes_only_the_projects_whose_quotas_change():
     )
     orders = [order(kind.name, namespace) for kind in REGISTRY for namespace in entries]
     assert after.changed(before, orders) == {order("KeystoneProject", "small")}
+
+
+@pytest.mark.parametrize(("annotations", "revoked"), [({}, ["bio"]), ({PAUSED: "true"}, [])])
+async def test_scan_revokes_a_namespace_with_children_unless_its_control_plane_is_paused(annotations, revoked):
+    raw, server = plane(bio={"expiresAt": "2020-01-01T00:00:00Z"}, maps={}), FakeApiServer()
+    raw["metadata"]["annotations"] = annotations
+    await server.create(CONTROL_PLANE, raw)
+    index = OrderIndex(REGISTRY)
+    index.planes["cloud", "cp"] = PlaneViews(raw, REGISTRY)
+    tenants = [Tenant("cloud", name, "") for name in ("bio", "maps")]
+    requests = SimpleNamespace(known=(), recorded=lambda _request: None)
+    await EndDates(server, index, SimpleNamespace(enqueue=list), requests, lambda due: filter(due, tenants)).scan()
+    leases = (await server.list(LEASE, "cloud"))["items"]
+    assert [RevokeRequest.from_lease(lease).namespace for lease in leases] == revoked

@@ -5,7 +5,7 @@ from unittest import mock
 import pytest
 
 from activities.api.children.naming import CLAIMS, GRANT
-from activities.api.kubernetes.kinds import KORC_PROJECT, KORC_ROLE_ASSIGNMENT, LEASE
+from activities.api.kubernetes.kinds import CONTROL_PLANE, KORC_PROJECT, KORC_ROLE_ASSIGNMENT, LEASE
 from activities.kinds.keystoneroleassignment import claim
 from tests.support.fakes.keystone import SOMEBODY
 from tests.support.registry import REGISTRY
@@ -149,6 +149,25 @@ async def test_audit_does_not_take_the_grant_that_a_refused_order_has_found_for_
     await story.serve("two-project", "two-people")
     assert await story.reason("two-people") == "RoleAssignmentCollision"
     assert not ordered_grants((await read_inventory(story.world.clusters, REGISTRY)).children)
+
+
+@pytest.mark.parametrize("is_for_this_project", [True, False])
+@in_memory(OnlyTheProject)
+async def test_groups_manual_role_is_adopted_without_a_gap_only_with_adopt_roles(story, is_for_this_project):
+    ids = {"groupID": story.crew, "projectID": story.allowed, "roleID": story.keystone.id_of("Role", "member")}
+    story.keystone.create("RoleAssignment", ids, SOMEBODY)
+    (entry,) = (await story.admin.get(CONTROL_PLANE, story.second.plane_ns, "cp"))["spec"]["namespaceAssignments"]
+    entry["allowedProjects"].append({"name": "other", "domainName": "Default", "id": "f" * 32})
+    entry["allowedProjects"][0 if is_for_this_project else 1]["adoptRoles"] = True
+    await story.admin.patch(CONTROL_PLANE, story.second.plane_ns, "cp", {"spec": {"namespaceAssignments": [entry]}})
+    await story.serve("two-project")
+    await story.place("two-people")
+    for _ in range(10):
+        await story.turns(1, 1)
+        assert story.is_granted()
+    assert await story.reason("two-people") == ("AllReady" if is_for_this_project else "RoleAssignmentCollision")
+    await story.remove("two-people")
+    assert story.is_granted() is not is_for_this_project
 
 
 # -- a renamed order --------------------------------------------------------------------------------------------------

@@ -4,12 +4,13 @@ from copy import deepcopy
 
 import pytest
 
-from activities.api.kubernetes.kinds import KEYSTONE_PROJECT, KORC_PROJECT
+from activities.api.kubernetes.kinds import CONTROL_PLANE, KEYSTONE_PROJECT, KORC_PROJECT
 from activities.api.planes.controlplane import PAUSED
 from activities.kinds.keystoneproject import tags
 from tests.support.fakes.rules import V2_6, V3
 from tests.support.stories.groups import People
 from tests.support.stories.known import in_memory
+from tests.support.stories.sharing import Sharing
 from tests.support.stories.story import ready
 from tests.support.tenants import prefix
 
@@ -111,3 +112,14 @@ async def test_order_stays_ready_while_korc_does_not_apply_the_tags(story):
     story.korc.stalled = set()
     await assigned(story, "cost=1", turns=12)
     assert shown(story) == {OWNER, "cost=1"}
+
+
+@in_memory(Sharing)
+async def test_existing_project_is_neither_probed_nor_tagged(story):
+    entry = (await story.admin.get(CONTROL_PLANE, story.second.plane_ns, "cp"))["spec"]["namespaceAssignments"][0]
+    tagged = {"spec": {"namespaceAssignments": [{**entry, "projectTags": ["cost=2"]}]}}
+    await story.admin.patch(CONTROL_PLANE, story.second.plane_ns, "cp", tagged)
+    story.project_id = story.allowed
+    for _ in range(4):
+        await story.turns(1, 2)
+        assert (shown(story), probes(story), await story.reason("two-project")) == ({OWNER}, [], "AllReady")
