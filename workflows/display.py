@@ -105,7 +105,7 @@ def set_search_attributes(ref: OrderRef, plane_key: str, reason: str) -> None:
 
 def details_of_deleted(fates: Sequence[str]) -> str:
     """Returns the details of a finished teardown in Markdown: what became of the order's data."""
-    return "\n".join(["## Deleted", "", *(f"- {escape_markdown(fate)}" for fate in fates)])
+    return "\n".join(["## Order deleted", "", *(f"- {escape_markdown(fate)}" for fate in fates)])
 
 
 def details(reason: str, result: ReconcileResult, wait: NextWait, *, in_grace: bool) -> str:

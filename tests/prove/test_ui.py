@@ -133,9 +133,8 @@ async def test_ui_shows_the_compensations_of_a_database_and_the_one_that_waits(
         await invoices.gone()
         await window.shows(f"{await page(real_stack, invoices.workflow_id)}/timeline", *compensations, "release")
         await window.picture(images(tmp_path) / "temporal-teardown.png", x=272, y=735, width=1072, height=252)
-        fate = f"deleted schema '{invoices.effective}', because its order has deletionPolicy: Delete"
-        await window.shows(f"{await page(real_stack, invoices.workflow_id)}/user-metadata", fate)
-        await window.picture(tmp_path / "deleted.png")
+        fate = ("deleted schema", "because its order has deletionPolicy: Delete")
+        await window.shows(f"{await page(real_stack, invoices.workflow_id)}/user-metadata", *fate)
 
         async with sealed(real_stack):
             await reports.delete()

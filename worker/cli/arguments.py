@@ -355,12 +355,11 @@ def person_name(text: str) -> GroupName:
 def end_date(text: str) -> str:
     """Parses a time with its zone, or a date, which means the end of that day in UTC. Returns it in RFC 3339."""
     with suppress(ValueError, OverflowError):
-        if re.fullmatch(r"\d{4}-\d\d-\d\d", text.strip()):
-            text = f"{text.strip()}T23:59:59Z"
-        moment = datetime.fromisoformat(text.strip().upper())
+        time = "T23:59:59Z" if re.fullmatch(r"\d{4}-\d\d-\d\d", text.strip()) else ""
+        moment = datetime.fromisoformat(text.strip().upper() + time)
         if moment.tzinfo is not None and moment.year >= 2000:
             return rfc3339(moment)
-    raise click.BadParameter(f"{text!r} is neither a date like 2027-03-31 nor a time like 2027-03-31T22:00:00+02:00.")
+    raise click.BadParameter(f"{text!r} is not a valid date or time. Write 2027-03-31 or 2027-03-31T22:00:00+02:00.")
 
 
 def project_tag(text: str) -> str:

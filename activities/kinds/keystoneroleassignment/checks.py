@@ -102,7 +102,9 @@ def _person_not_allowed(inputs: StepInput, person: Person) -> Verdict | None:
         return rejection_verdict(reasons.USER_NOT_ALLOWED, message)
     if "," in person.name:
         return rejection_verdict(reasons.ERROR, "K-ORC cannot search for a name with a comma. Use a group instead.")
-    if plane.reserves_user(person.name) or keystone_name_key(person.name).startswith(adoption.INTERIM):
+    key = keystone_name_key(person.name)
+    # `admin` is Keystone's first administrator, also if the ControlPlane has another.
+    if key == "admin" or plane.reserves_user(person.name) or key.startswith(adoption.INTERIM):
         return not_a_person(person)
     return None
 

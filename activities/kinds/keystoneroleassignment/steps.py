@@ -6,6 +6,7 @@ from functools import partial
 from temporalio.exceptions import ApplicationError
 
 from activities.api.kubernetes.kinds import (
+    CONTROL_PLANE,
     KORC_DOMAIN,
     KORC_KEYSTONE_GROUP,
     KORC_PROJECT,
@@ -16,6 +17,7 @@ from activities.api.kubernetes.kinds import (
     Kind,
 )
 from activities.api.orders.verdict import Verdict
+from activities.api.planes.controlplane import parse_plane
 from activities.api.planes.plane_spec import Person
 from activities.api.steps.concurrency import run_concurrently
 from activities.api.steps.decision import Decision, parse_child, reference
@@ -135,7 +137,7 @@ async def _import_role(ctx: StepContext, projection: Projection) -> None:
 async def _read_for_grant(
     ctx: StepContext, request: decide.RoleRequest, grant: Grant | None, projection: Projection
 ) -> decide.RoleRequest:
-    """Reads the grant's Leases. Before a person gets the role, it also checks that no order manages that user."""
+    """Reads the grant's Leases. Before a person gets the role, it checks that no order or plane has that user."""
     await _read_leases(ctx, grant, projection)
     if grant is None or not isinstance(request.subject, Person) or projection.observed.get(request.assignment):
         return request
@@ -145,7 +147,10 @@ async def _read_for_grant(
         return adoption.is_managed(user) and grant.actor in (user.status.id, recorded_id(user))
 
     users = await list_in_plane_namespaces(ctx.management, KORC_USER, ctx.plane.namespace, matches=is_that_user)
-    return replace(request, managed={grant.actor: bool(users)})
+    planes = map(parse_plane, (await ctx.management.list(CONTROL_PLANE))["items"])
+    # Several ControlPlanes may share this Keystone, each with an admin of its own.
+    is_admin = any(plane.reserves_user(request.subject.name) for plane in planes)
+    return replace(request, managed={grant.actor: is_admin or bool(users)})
 
 
 async def _read_leases(ctx: StepContext, grant: Grant | None, projection: Projection) -> None:

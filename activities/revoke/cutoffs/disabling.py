@@ -27,6 +27,7 @@ from activities.keystone.children.lifecycle import (
     force_korc_retry,
     retry_terminal_error,
     switch_credentials_ref,
+    wake_up_needing_drift_check,
 )
 from activities.keystone.lookups import existence
 from activities.keystone.lookups.existence import Lookup, LookupPending, ResourceFound, ResourceGone, look_up
@@ -173,7 +174,8 @@ def _retry_creation(
         # catalog.
         return (_disable(child, StateBeforeRevoke.ENABLED, revoke_request.requested.isoformat(), children, None),)
     if not has_stopped:
-        return ()
+        # K-ORC retries by itself, but its pauses grow to 1,000 s. Without an ID, there is no drift to check.
+        return wake_up_needing_drift_check(child, observed)
     if child.kind in adoption.BY_NAME and not adoption.can_adopt_only_own(child):
         # Do not retry, because K-ORC could adopt someone else's user or project with this name.
         return ()

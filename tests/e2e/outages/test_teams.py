@@ -7,6 +7,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from activities.api.text.times import rfc3339
+from deploy.local.parts import external_plane
 from tests.support.stack.people import editor
 from tests.support.stack.plane_sites import site_with
 from tests.support.stack.shell import Shell
@@ -65,6 +66,8 @@ async def test_person_has_the_role_until_it_is_deleted_and_no_other_user_is_reac
         refused = [
             (role_for(team, campus.tenant.name.upper(), "ordered"), "UserNotAllowed"),
             (role_for(team, campus.admin.user["name"].upper(), "admin"), "UserNotAllowed"),
+            (role_for(team, "Admin", "first-admin"), "UserNotAllowed"),
+            (role_for(team, external_plane.ADMIN, "other-admin"), "UserNotAllowed"),
             (role_for(team, alice["name"], "manual", "reader"), "RoleAssignmentCollision"),
         ]
         for order, reason in refused:

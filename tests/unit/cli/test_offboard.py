@@ -7,6 +7,7 @@ import pytest
 from openstack.network.v2.router import Router
 
 from activities.api.kubernetes.kinds import KEYSTONE_PROJECT
+from tests.support.fakes.keystone import SOMEBODY
 from tests.support.registry import REGISTRY
 from tests.support.stories.audited import AuditedTenant
 from tests.support.stories.known import in_memory
@@ -87,6 +88,18 @@ async def test_only_a_manual_role_makes_a_project_wait_for_its_name(story):
         project = team.project(row(id_), (), [manual])
         assert (project.why_kept([]).endswith(f"--project {id_}"), project.why_kept([id_])) == (True, "")
         assert project.manual_roles[0].removal == f"openstack role remove --project {id_} {option} {member}"
+
+
+@story_test
+async def test_rejected_order_for_a_manual_role_does_not_hide_it(story):
+    member = story.keystone.id_of("Role", "member")
+    grant = {"roleID": member, "groupID": story.crew, "projectID": story.allowed}
+    story.keystone.create("RoleAssignment", grant, SOMEBODY)
+    await story.place("two-people")
+    await story.turns(8, 1)
+    assert await story.reason("two-people") == "RoleAssignmentCollision"
+    manual = {"group": {"id": story.crew}, "role": {"id": member}, "scope": {}}
+    assert (await team_of(story)).project(row(story.allowed), (), [manual]).manual_roles
 
 
 @story_test

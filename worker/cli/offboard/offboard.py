@@ -189,7 +189,8 @@ class Offboarding:
                 yield TeamProject(id_, "unknown", team.plane_of(managed.get(id_)), obstacle)
 
     def plan(self, *, delete: bool) -> Iterator[str]:
-        yield f"This revokes the access of {self.tenant}, and retains its projects."
+        retention = "" if delete else ", and retains its projects"
+        yield f"This revokes the access of {self.tenant} to {self.cloud.keystone.url}{retention}."
         for project in self.projects:
             cause = project.why_kept(self.named)
             action = f"Keeps {project}, because {cause}" if cause else f"Deletes {project} and its resources"
@@ -199,6 +200,10 @@ class Offboarding:
             yield f"- Leaves the existing project {project_id(owned.child)} of {owned.ref.workflow_id} unchanged."
         if unknown := sorted(self.named - {project.id for project in self.projects}):
             raise CommandError(f"nothing was changed, because {self.tenant} has no project {unknown[0]}", 2)
+        endpoints = (each for project in self.projects for each in project.plane.spec.quota_endpoints)
+        if unasked := dict.fromkeys(SERVICE_NAMES[service] for service, url in endpoints if not url):
+            effect = ", but deleted" if delete else ""
+            yield f"Resources in {', '.join(unasked)} are not counted here{effect}. To count them, set quotaEndpoints."
         if not delete:
             yield "Nothing is deleted without --delete."
             return
@@ -206,15 +211,16 @@ class Offboarding:
             if order.kind in (kinds.MARIADB_DATABASE.kind, kinds.RABBITMQ_VHOST.kind):
                 is_deleted = order.spec.get("deletionPolicy") == "Delete"
                 yield f"- {'Deletes' if is_deleted else 'Keeps'} the data of {order.kind} {order.name}."
-        yield f"It then deletes the namespace {self.tenant} with everything in it, and its assignment."
+        if self.subject.cluster:
+            yield "You then delete the namespace on its cluster, before the projects and the assignment are deleted."
+        else:
+            yield f"It then deletes the namespace {self.tenant} with everything in it, and its assignment."
         if self.cloud.unchecked_services:
-            yield f"It cannot check or clean up these services: {', '.join(self.cloud.unchecked_services)}."
+            yield f"It cannot check or clean up these service types: {', '.join(self.cloud.unchecked_services)}."
 
     def _contents(self, project: TeamProject) -> Iterator[str]:
         if project.usage:
             yield f"  - resources: {project.usage}"
-        if unasked := [SERVICE_NAMES[service] for service, url in project.plane.spec.quota_endpoints if not url]:
-            yield f"  - resources in {', '.join(unasked)} are not counted, because quotaEndpoints has no URL for that"
         for role in project.manual_roles:
             yield f"  - manually granted {role}. To remove it: {role.removal}"
 
@@ -229,9 +235,12 @@ class Offboarding:
         _say(f"Revoked the access of {self.tenant}.")
         if not delete:
             await self.read_projects()
-            if has_access := any(project.manual_roles for project in self.projects):
-                print_stderr("error: the manually granted roles above still work")
-            return int(has_access or not is_retaining)
+            manual = [(project, role) for project in self.projects for role in project.manual_roles]
+            for project, role in manual:
+                print_stderr(
+                    f"error: the manually granted {role} still works on {project}. To remove it: {role.removal}"
+                )
+            return int(bool(manual) or not is_retaining)
         if not is_retaining:
             return 1
         await self._wait_for("the retention of its projects", self._unretained_orders)

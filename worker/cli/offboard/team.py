@@ -168,7 +168,8 @@ class Team:
         ordered = {
             _grant(owned.child.status.resource)
             for owned in self.inventory.children
-            if owned.child.kind == kinds.KORC_ROLE_ASSIGNMENT
+            # The probe of a rejected order has found a role that no order has granted.
+            if owned.child.kind == kinds.KORC_ROLE_ASSIGNMENT and not owned.child.spec.get("import")
         }
         for row in roles:
             noun = "user" if "user" in row else "group"

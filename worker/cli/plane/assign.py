@@ -193,10 +193,11 @@ async def assign(
     raw = await _read(target)
     before = parse_plane(raw)
     now = rfc3339(datetime.now(UTC))
-    if (ending := [entry for entry in entries if "" < entry.expires <= now]) and not (yes or target.dry_run):
+    if (ending := [entry for entry in entries if "" < entry.expires <= now]) and not target.dry_run:
         places = join_truncated([qualified_namespace(entry.namespace, entry.cluster) for entry in ending])
         print_stderr(f"{ending[0].expires} has passed, so this revokes the access of {places} now. No data is deleted.")
-        confirm()
+        if not yes:
+            confirm()
     if not any_role:
         await roles.check(target.management, before, entries)
     project_names = list(dict.fromkeys(project for entry in entries for project in entry.projects))

@@ -4,6 +4,7 @@ import shlex
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from copy import deepcopy
 from dataclasses import dataclass, field
+from difflib import get_close_matches
 from enum import Enum
 from typing import Any
 
@@ -155,6 +156,13 @@ class AssignmentEditor:
             effects = _quota_effects(differences) if users else {}
             self._record_change(subject, EditEffect.CHANGED, f"now has {text}", **effects)
 
+    def _nothing_to_expire(self, assignment: Assignment) -> CommandError:
+        """A misspelled namespace must not look as if its end date were set."""
+        subject = qualified_namespace(assignment.namespace, assignment.cluster)
+        similar = get_close_matches(subject, [_qualified_namespace(entry) for entry in self.entries], 1)
+        hint = f"Did you mean {similar[0]}?" if similar else "Name its roles, or assign it first."
+        return CommandError(f"nothing was changed, because {subject} is not assigned, so nothing can expire. {hint}")
+
     def _unknown_class(self, name: str) -> CommandError:
         known = ", ".join(sorted(self.classes)) or "none"
         return CommandError(
@@ -181,6 +189,8 @@ class AssignmentEditor:
         for assignment in _merge_assignments(assignments):
             before = self._first_matching_entry(assignment)
             prefix = None if before else self._applying_to(assignment)
+            if assignment.expires and not (before or prefix or assignment.roles):
+                raise self._nothing_to_expire(assignment)
             entry = dict(before or _new_entry(assignment, prefix or {}))
             if assignment.roles and set(assignment.roles) != set(_roles(entry)):
                 entry["allowedRoles"] = list(assignment.roles)

@@ -116,7 +116,7 @@ def print_table(rows: Sequence[Row], *, is_wide: bool) -> None:
         "STATE": lambda row: row.state + ("*" if row.ownership == "tag" else "") + ("!" if row.exceeded else ""),
         "CLASS": lambda row: row.quota_class,
         **{column.upper(): _quota_column(column) for column in (_QUOTAS if is_wide else ("cores", "gigabytes"))},
-        "ENDS": lambda row: rfc3339(row.expires_at)[: None if is_wide else 10] if row.expires_at else "",
+        "EXPIRES": lambda row: rfc3339(row.expires_at)[: None if is_wide else 10] if row.expires_at else "",
     }
     if is_wide:
         columns |= {
@@ -137,6 +137,6 @@ def print_table(rows: Sequence[Row], *, is_wide: bool) -> None:
         )
         print((" " * show.GAP).join(cells).rstrip())
     if any(row.ownership == "tag" for row in rows):
-        print("* Only a tag, which proves nothing, shows whose project this was.")
+        print("* The namespace comes from the project's tag, which an administrator can edit.")
     if any(row.exceeded for row in rows):
         print("! The usage is above a limit. `-o json` names each such quota.")

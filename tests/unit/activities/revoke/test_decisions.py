@@ -1,6 +1,7 @@
 """A revoke request disables all that the order has created and nothing else. An undo enables only that again."""
 
 from dataclasses import replace
+from datetime import timedelta
 from typing import Any
 
 import pytest
@@ -178,6 +179,11 @@ def test_revoke_disables_an_endpoint_whose_creation_korc_is_retrying() -> None:
     retrying = ({"type": "Progressing", "status": "True", "reason": "TransientError", "message": "EOF"},)
     assert writes(progress(unreported(ENDPOINT, retrying))) == [(WriteOperation.PATCH, "endpoint")]
     assert not progress(unreported(revoked(ENDPOINT), retrying)).writes
+
+
+def test_revoke_wakes_korc_while_it_pauses_between_attempts_to_create_an_endpoint() -> None:
+    failing = ({**retrying()[0], "lastTransitionTime": (NOW - timedelta(minutes=5)).isoformat()},)
+    assert writes(progress(unreported(revoked(ENDPOINT), failing))) == [(WriteOperation.WAKE, "endpoint")]
 
 
 def test_revoke_records_that_an_administrator_has_disabled_the_user() -> None:

@@ -4,7 +4,7 @@ from copy import deepcopy
 
 import pytest
 
-from activities.api.kubernetes.kinds import KEYSTONE_USER, KORC_USER
+from activities.api.kubernetes.kinds import CONTROL_PLANE, KEYSTONE_USER, KORC_USER
 from activities.api.orders.identity import OrderRef
 from tests.support.fakes.keystone import SOMEBODY
 from tests.support.stories.groups import GROUP, RENAMED, People
@@ -59,6 +59,20 @@ async def test_domain_that_is_not_allowed_is_not_looked_up(story):
 @story_test
 async def test_reserved_user_gets_no_role_in_any_spelling(story, name):
     assert (await second(story, name))[0] == "UserNotAllowed"
+
+
+@story_test
+async def test_first_admin_gets_no_role_although_the_control_plane_has_another(story):
+    await story.edit_plane(korc={"adminCredential": {"userName": "orders-admin"}})
+    assert (await second(story, "Admin"))[0] == "UserNotAllowed"
+
+
+@story_test
+async def test_admin_of_another_control_plane_gets_no_role(story):
+    story.keystone.add("User", "their-admin", domainID="default")
+    spec = {"korc": {"adminCredential": {"userName": "Their-Admin"}}}
+    await story.admin.create(CONTROL_PLANE, {"metadata": {"name": "theirs", "namespace": "elsewhere"}, "spec": spec})
+    assert (await second(story, "their-admin"))[0] == "UserNotAllowed"
 
 
 @pytest.mark.parametrize("has_status", [True, False])
