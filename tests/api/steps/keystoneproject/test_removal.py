@@ -131,7 +131,9 @@ async def test_without_the_plane_teardown_deletes_the_children_and_releases_the_
     ref = await world.ready()
     await world.delete_plane()
     await world.delete(ref)
-    assert await world.torn_down(ref) == FINISHED
+    outcome = await world.torn_down(ref)
+    assert outcome == FINISHED.model_copy(update={"data": outcome.data})
+    assert [fate.split()[0] for fate in outcome.data] == ["deleted"]
     assert await world.find(ref) is None
     onDelete, deleting = await policy(world, ref)
     assert (onDelete, deleting) == (None, True)
@@ -153,7 +155,8 @@ async def test_without_the_plane_a_failed_delete_request_is_retried(world: World
 
     meddled.before = refuse
     steps = Runner(Clusters(meddled, REGISTRATIONS))
-    assert await retried(steps.remove_project, await world.removal(ref)) == FINISHED
+    outcome = await retried(steps.remove_project, await world.removal(ref))
+    assert outcome == FINISHED.model_copy(update={"data": outcome.data})
     assert (refused, await policy(world, ref)) == (["DELETE projects"], (None, True))
 
 

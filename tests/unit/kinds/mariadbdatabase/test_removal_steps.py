@@ -98,7 +98,7 @@ async def test_another_orders_claim_is_not_changed() -> None:
     ctx = database_context()
     await claims.claim(ctx.management, "openstack", "claim", "another order", dict.fromkeys(ctx.marks.labels, "other"))
     assert not await has_written(ctx, schema.add_key(ctx, "claim"))
-    assert not await has_written(ctx, schema.keep_name(ctx, "claim", is_used=True))
+    assert not await has_written(ctx, schema.keep_name(ctx, "claim", "books", is_used=True))
     assert not await has_written(ctx, schema.release_name(ctx, "claim"))
 
 
@@ -109,7 +109,7 @@ async def test_claim_and_record_are_written_only_under_the_guard() -> None:
         await save_record(ctx, record)
 
     ctx = database_context()
-    await writes_only_under_guard(ctx, lambda ctx: schema.keep_name(ctx, "claim", is_used=True))
+    await writes_only_under_guard(ctx, lambda ctx: schema.keep_name(ctx, "claim", "books", is_used=True))
     await writes_only_under_guard(ctx, lambda ctx: schema.claim_without_key(ctx, "unkeyed"))
     await writes_only_under_guard(ctx, lambda ctx: schema.add_key(ctx, "unkeyed"))
     await writes_only_under_guard(ctx, lambda ctx: save(ctx, TeardownRecord(missing_since=NOW)))
