@@ -109,9 +109,9 @@ async def test_deletions_wait_for_the_orders_that_depend_on_them(tenants: Tenant
     await tenant.credential.ready_with(credentialGeneration=2)
     await tenant.role.delete()
     await tenant.role.gone()  # only the user's last role is held
-    for order in (tenant.user, reader):
-        await order.delete()
+    await tenant.user.delete()
     assert reader.name in (await tenant.user.reads("UserReady", "ReferencedByRoleAssignments"))["message"]
+    await reader.delete()  # only now, because a role that is being deleted need not block its user
     held = await reader.reads("AssignmentReady", "ReferencedByApplicationCredentials")
     assert tenant.credential.name in held["message"]
     assert (await tenant.roles(), len(await tenant.credentials())) == ({"reader"}, 2)

@@ -18,7 +18,7 @@ _TABLES = {
     "keystoneroleassignment": (
         "NAME READY CONTROLPLANE GENERATION NEXTROTATION AGE\n"
         "keystoneuser.c5c3.io/accountant True cp-ext 1 2027-01-26T13:15:20Z 17s\n"
-        "NAME READY CONTROLPLANE USER PROJECT ROLE GROUP AGE\n"
+        "NAME READY CONTROLPLANE USER PROJECT ROLE GROUP PERSON AGE\n"
         "keystoneroleassignment.c5c3.io/accountant-reader True cp-ext accountant shop reader 16s\n"
     ),
     "keystoneservice": ("NAME READY CONTROLPLANE TYPE AGE\nbilling True cp billing 9s\n"),
