@@ -193,7 +193,14 @@ async def test_offboard_keeps_each_project_that_others_may_use(cloud, site):
         await keystone.delete("projects", id_)
 
 
-async def test_offboard_of_a_target_cluster_ignores_forged_orders_and_waits_for_git(cloud, site):
+@pytest.fixture
+async def kept_assignments(real_stack):
+    """`offboard` unassigns a namespace from the stack's ControlPlane too."""
+    async with restoring_assignments(real_stack):
+        yield
+
+
+async def test_offboard_of_a_target_cluster_ignores_forged_orders_and_waits_for_git(cloud, site, kept_assignments):
     stage, victim = site.stage, (await site.tenant.project.status())["projectID"]
     offboard = "c5c3-orders offboard team-a@edge-1 --delete --yes --os-cloud admin"
     plane = f"kubectl -n my-cloud label controlplane {site.plane.name} kustomize.toolkit.fluxcd.io/name"

@@ -170,6 +170,6 @@ async def test_tenant_lists_and_resyncs_its_namespace_and_other_assignments_do_n
     assert "No orders are affected" in await campus.shell.run(f"c5c3-orders plane unassign {campus.key} long-gone")
     await campus.tenant.user.quiet()
     assert await campus.tenant.user.passes() == passes
-    await campus.shell.run(f"c5c3-orders plane assign {campus.key} team-ext=member")
-    advice = await campus.shell.run(f"c5c3-orders plane unassign {campus.key} team-ext")
+    await campus.shell.run(f"c5c3-orders plane assign {campus.key} openstack=member")
+    advice = await campus.shell.run(f"c5c3-orders plane unassign {campus.key} openstack")
     assert ("no longer allowed are frozen" in advice, "Their credentials expire" in advice) == (True, True)
