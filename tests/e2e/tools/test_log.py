@@ -21,13 +21,11 @@ async def test_each_effect_of_a_project_is_logged_once(real_stack: Stage, place:
     await order.gone()
     assert await log.effects(order.workflow_id) == {
         "finalizer set": 1,
-        "child created Project": 4,  # the probe, the managed one, and the deletion's record and search
+        "child created Project": 3,  # the probe, the managed one, and the deletion's record
         "identity claimed Lease": 1,
         "child changed Project": 1,  # its id is recorded
-        "child created Domain": 2,  # show that Keystone responds before and after that search
-        "child deleted Project": 4,
+        "child deleted Project": 3,
         f"deleting project {status['projectName']!r} ({status['projectID']}) in Keystone Project": 1,
-        "child deleted Domain": 2,
         "finalizer released": 1,
     }
     complete(log.lines(order.workflow_id))

@@ -79,7 +79,9 @@ async def test_common_variants_of_clouds_yaml_give_the_same_plane(admin, clean, 
     saved(tmp_path, "secure.yaml", secure={"auth": {"password": admin.password}})
     for name in variants:
         printed = await init(admin, tmp_path, "--os-cloud", name)
-        assert (printed.out, printed.err.count("\n")) == (clean, 1), name
+        # The catalog has no Nova, Cinder and Neutron, so each gets a warning.
+        counts = (printed.err.count("\n"), printed.err.count("warning: projects are deleted without asking"))
+        assert (printed.out, counts) == (clean, (4, 3)), name
         assert ("domain 'Default' (assumed)" in printed.err) == (name == "no-domains")
         assert (f"region '{keystone.REGION}' (assumed" in printed.err) == (name == "no-region")
 
