@@ -55,7 +55,6 @@ def test_foreign_endpoint_that_is_added_after_the_last_search_stays() -> None:
         nothing happens; 10 s pass
         nothing happens; 10 s pass
         nothing happens; 10 s pass
-        nothing happens; 10 s pass
         somebody adds an endpoint to the service
         """
     play_limit(left_out.LATE_ENDPOINT, Services, lines, fails_with="deletes Endpoint .* made by somebody")
