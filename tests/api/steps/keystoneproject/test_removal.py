@@ -157,6 +157,7 @@ async def test_without_the_plane_a_failed_delete_request_is_retried(world: World
     steps = Runner(Clusters(meddled, REGISTRATIONS))
     outcome = await retried(steps.remove_project, await world.removal(ref))
     assert outcome == FINISHED.model_copy(update={"data": outcome.data})
+    assert [fate.split()[0] for fate in outcome.data] == ["deleted"]
     assert (refused, await policy(world, ref)) == (["DELETE projects"], (None, True))
 
 
