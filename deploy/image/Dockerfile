@@ -1,6 +1,6 @@
 # The arguments of this image are those of `c5c3-orders`, such as `worker`, `watcher`, `run` or `doctor`. From the repository's root:
 #
-#   docker build -f deploy/image/Dockerfile -t REGISTRY/c5c3-orders:0.10.0 .
+#   docker build -f deploy/image/Dockerfile -t REGISTRY/c5c3-orders:0.11.0 .
 #
 # To pin both base images, as the release workflow does: --build-arg BASE=python:3.15-slim-trixie@sha256:... --build-arg TEMPORAL=...
 ARG BASE=python:3.15-slim-trixie
