@@ -131,8 +131,12 @@ async def _read_sharers(ctx: StepContext, project: Child, project_id: str) -> li
 
 def _has_platform_rules(inputs: StepInput) -> bool:
     entry = inputs.admitted_plane.assignment(inputs.ref.namespace, inputs.ref.cluster)
-    return entry is not None and bool(
-        entry.retain_projects or entry.quota_services or entry.quota_class or entry.project_tags
+    if entry is None:
+        return False
+    # Only the child tells whether the entry has had tags, which a tenant must not keep by stopping its own steps.
+    may_have_old_tags = inputs.order.paused or inputs.order.invalid
+    return bool(
+        entry.retain_projects or entry.quota_services or entry.quota_class or entry.project_tags or may_have_old_tags
     )
 
 

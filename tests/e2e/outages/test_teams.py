@@ -106,8 +106,13 @@ async def test_tags_follow_the_assignment_and_skip_an_immutable_project(campus):
             await set_immutable(locked, False)
         await locked.project.resync()
         await until(lambda: tags(locked), lambda found: "cost-center=4700" in found)
-    await campus.shell.run(f"c5c3-orders plane unassign {campus.key} team-a --project-tag cost-center=4700")
-    await until(lambda: tags(campus.tenant), {"c5c3-namespace=team-a"}.__eq__)
+    project = f"ksproj/{campus.tenant.project.name} -n team-a"
+    await campus.shell.run(f"c5c3-orders pause {project}")
+    try:
+        await campus.shell.run(f"c5c3-orders plane unassign {campus.key} team-a --project-tag cost-center=4700")
+        await until(lambda: tags(campus.tenant), {"c5c3-namespace=team-a"}.__eq__)
+    finally:
+        await campus.shell.run(f"c5c3-orders unpause {project}")
 
 
 async def test_end_date_revokes_a_prefix_also_after_downtime_and_only_a_later_date_restores_it(campus):

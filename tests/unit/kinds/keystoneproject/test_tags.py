@@ -89,7 +89,7 @@ async def test_project_of_the_previous_release_gets_the_owners_tag(story):
 async def test_pause_does_not_stop_a_change_of_the_assignments_tags(story):
     await assigned(story, turns=0)
     await story.admin.patch(KEYSTONE_PROJECT, story.tenant, "project", {"metadata": {"annotations": {PAUSED: "true"}}})
-    for wanted in (["cost=1"], ["cost=2"]):
+    for wanted in (["cost=1"], ["cost=2"], []):
         await story.edit_plane(namespaceAssignments=[{**story.entry, "projectTags": wanted}])
         await story.turns(8, 2)
         assert shown(story) == {OWNER, *wanted}
