@@ -65,7 +65,7 @@ evictPods: true
 planes:
   # The namespaces in which c5c3-orders manages ControlPlanes. It supports ControlPlanes with an external Keystone or
   # with no Keystone (see docs/how-to/planes.md). If this list is not empty, the chart also installs the ControlPlane
-  # CRD. Leave it empty if the CobaltCore operator manages your ControlPlanes. Helm replaces the whole list, and a
+  # CRD. Leave it empty only if another operator manages your ControlPlanes. Helm replaces the whole list, and a
   # namespace that you leave out is no longer protected (see `planes.protectNamespaces`).
   serve: []
   # The URL of OpenBao, such as `https://openbao.shared-services.svc:8200`. If set, the operator creates the

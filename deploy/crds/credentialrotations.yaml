@@ -71,17 +71,17 @@ spec:
                   description: If true, the credential is rotated once, and again each time the spec changes.
                   type: boolean
                 intervalDays:
-                  description: Has no effect. It is accepted so that manifests written for CobaltCore stay valid.
+                  description: Has no effect.
                   type: integer
                   format: int32
                   minimum: 1
                 preRotationDays:
-                  description: Has no effect. It is accepted so that manifests written for CobaltCore stay valid.
+                  description: Has no effect.
                   type: integer
                   format: int32
                   minimum: 0
                 gracePeriodDays:
-                  description: Has no effect. It is accepted so that manifests written for CobaltCore stay valid.
+                  description: Has no effect.
                   type: integer
                   format: int32
                   minimum: 0

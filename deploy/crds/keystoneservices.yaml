@@ -138,8 +138,8 @@ spec:
                                   $(project_id)s, $(tenant_id)s, $(user_id)s or $(public_endpoint)s
                     registeredLimits:
                       description: >-
-                        Not supported. CatalogReady is False while this field is set, unless CobaltCore has already
-                        granted this order a system role.
+                        Not supported. CatalogReady is False while this field is set, unless the account already has
+                        a system role from another operator.
                       type: array
                       items:
                         description: One limit, with resourceName and defaultLimit. It is stored unchanged.
@@ -204,7 +204,7 @@ spec:
                         maxLength: 255
                         pattern: ^[^,]+$
                     systemRoles:
-                      description: Has no effect. It is accepted so that manifests written for CobaltCore stay valid.
+                      description: Has no effect.
                       type: array
                       items:
                         description: One role.

@@ -213,8 +213,8 @@ def _report_unready_child(order: DatabaseOrder, body: Body, reason: str, state: 
         message = (
             f"No credential from {creds_path(order.role_name)} yet: {message}. See its events for the cause (kubectl"
             f" -n {meta['namespace']} describe externalsecret {meta['name']}), or the External Secrets log. MariaDB may"
-            " be down or read-only. If its root password or CA has changed, or if CobaltCore configured it in OpenBao,"
-            f" rerun {ONBOARDING}"
+            " be down or read-only. If its root password or CA has changed, or if another tool configured it in"
+            f" OpenBao, rerun {ONBOARDING}"
         )
         if len(order.ref.name) > _LONGEST_NAME and state.child and not state.child.status.refresh_time:
             message = (

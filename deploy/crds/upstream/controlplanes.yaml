@@ -47,7 +47,7 @@ spec:
               required: [openStackRelease]
               properties:
                 openStackRelease:
-                  description: The OpenStack release, such as 2025.2. Only CobaltCore uses the value.
+                  description: The OpenStack release, such as 2025.2. It has no effect on orders.
                   type: string
                   pattern: ^\d{4}\.[12]$
                 region:
@@ -222,7 +222,7 @@ spec:
                       x-kubernetes-preserve-unknown-fields: true
                       properties:
                         mode:
-                          description: External for a Keystone that you run yourself, and Managed for one that CobaltCore runs.
+                          description: External for a Keystone that you run yourself, and Managed for one that another operator runs.
                           type: string
                           enum: [Managed, External]
                           default: Managed
@@ -464,8 +464,7 @@ spec:
                           pattern: ^[^,]+$
                       allowedGroups:
                         description: >-
-                          The Keystone groups to which orders in the namespace may grant roles. CobaltCore's CRD does
-                          not have this field.
+                          The Keystone groups to which orders in the namespace may grant roles.
                         type: array
                         x-kubernetes-list-type: atomic
                         maxItems: 64
@@ -492,8 +491,7 @@ spec:
                       allowedUserDomains:
                         description: >-
                           The Keystone domains to whose users orders in the namespace may grant roles. That includes
-                          every account there, except the admin, reserved names, and the users of orders. CobaltCore's
-                          CRD does not have this field.
+                          every account there, except the admin, reserved names, and the users of orders.
                         type: array
                         x-kubernetes-list-type: set
                         maxItems: 16
@@ -506,7 +504,7 @@ spec:
                       allowedProjects:
                         description: >-
                           The existing Keystone projects that orders in the namespace may use. All allowed roles and
-                          groups apply to each of these projects. CobaltCore's CRD does not have this field.
+                          groups apply to each of these projects.
                         type: array
                         x-kubernetes-list-type: atomic
                         maxItems: 64
@@ -547,13 +545,12 @@ spec:
                       retainProjects:
                         description: >-
                           If true, a project that an order in the namespace has created stays in Keystone when
-                          the order is deleted, whatever its deletionPolicy is. CobaltCore's CRD does not have this
-                          field.
+                          the order is deleted, whatever its deletionPolicy is.
                         type: boolean
                       projectTags:
                         description: >-
                           Tags that the operator keeps on each project that a KeystoneProject in the namespace has
-                          created. A tag cannot start with `c5c3-`. CobaltCore's CRD does not have this field.
+                          created. A tag cannot start with `c5c3-`.
                         type: array
                         x-kubernetes-list-type: set
                         maxItems: 16
@@ -567,22 +564,21 @@ spec:
                       expiresAt:
                         description: >-
                           When the namespace's access is revoked, such as `2027-03-31T22:00:00Z`. Nothing is deleted,
-                          and a future date restores the access. CobaltCore's CRD does not have this field.
+                          and a future date restores the access.
                         type: string
                         format: date-time
                         pattern: ^[2-9]
                       quotaClass:
                         description: >-
                           The name of the entry in quotaClasses that gives the namespace's quotas. Those in quotas
-                          override it, key by key. CobaltCore's CRD does not have this field.
+                          override it, key by key.
                         type: string
                         minLength: 1
                         maxLength: 63
                       quotas:
                         description: >-
                           The quotas of each project that a KeystoneProject in the namespace creates, or has created.
-                          -1 means unlimited. Each service needs a URL in quotaEndpoints. CobaltCore's CRD does not have
-                          this field.
+                          -1 means unlimited. Each service needs a URL in quotaEndpoints.
                         type: object
                         x-kubernetes-preserve-unknown-fields: true
                         properties:
@@ -618,7 +614,7 @@ spec:
                           Quotas for single projects, by the project's name in Keystone. They override those in quotas,
                           key by key. An existing project gets quotas only if it is listed here, and an empty map gives
                           it those in quotas. A name that is in allowedProjects applies only to that ID. Not allowed for
-                          a prefix. CobaltCore's CRD does not have this field.
+                          a prefix.
                         type: object
                         maxProperties: 64
                         additionalProperties:
@@ -663,7 +659,7 @@ spec:
                 quotaClasses:
                   description: >-
                     Named sets of quotas, for the quotaClass of namespace assignments. Editing a class updates each of
-                    its projects. CobaltCore's CRD does not have this field.
+                    its projects.
                   type: object
                   maxProperties: 32
                   additionalProperties:
@@ -703,7 +699,7 @@ spec:
                   description: >-
                     The URLs at which the operator sets quotas, and checks whether a project is in use before it deletes
                     it. They receive the admin's token, so the operator never takes them from the catalog.
-                    `plane assign --quota` adds a missing URL. CobaltCore's CRD does not have this field.
+                    `plane assign --quota` adds a missing URL.
                   type: object
                   x-kubernetes-preserve-unknown-fields: true
                   properties:

@@ -32,7 +32,7 @@ async def test_doctor_reports_no_failure_on_a_healthy_stack(real_stack: Stage) -
             ("workers are polling", "and responding"),
             ("CRDs are installed with the required API versions",),
             ("is renewing the Lease", "watcher"),
-            ("CobaltCore is not running",),
+            ("no conflicting operator is running",),
             ("connected to edge-1",),
             ("ServiceAccount c5c3-system/c5c3-operator has all",),
             ("the kubeconfig for edge-1 has all",),

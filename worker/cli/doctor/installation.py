@@ -327,7 +327,7 @@ async def _check_watcher(cluster: Cluster, namespace: str) -> list[Check]:
 async def _check_cobaltcore(cluster: Cluster, settings: CommandLineSettings) -> list[Check]:
     holder, renewed = await observe_lease_renewal(cluster, settings.reference_namespace, REFERENCE_LEASE)
     if not renewed:
-        return [ok(AREA, "CobaltCore is not running")]
+        return [ok(AREA, "no conflicting operator is running")]
     lease = f"{settings.reference_namespace}/{REFERENCE_LEASE}"
     text = f"CobaltCore's operator {holder} is running and renewing the Lease {lease}"
     if settings.serve_beside_reference:

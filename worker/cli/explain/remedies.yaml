@@ -1030,8 +1030,8 @@
           meaning: The new credential is not in use yet.
           who: platform
           help: >-
-            If this persists, run `c5c3-orders explain` for the KeystoneService. If the target is the admin application
-            credential, check that CobaltCore is running, because CobaltCore rotates that credential.
+            If this persists, run `c5c3-orders explain` for the KeystoneService. For the target
+            `adminApplicationCredential`, check that CobaltCore is running, because it performs that rotation.
         WaitingForBootstrap:
           meaning: The credential does not exist yet.
           who: platform

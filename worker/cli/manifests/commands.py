@@ -321,7 +321,7 @@ def _team(
             type=_parse_command,
             metavar="COMMAND",
             help="The command that starts the API server, such as uwsgi with its options. Default: the image's"
-            " entrypoint, which does not work in the images of LOCI, CobaltCore and Kolla.",
+            " entrypoint, which does not work in images such as those of LOCI and Kolla.",
         ),
         Option(
             ["--port"],

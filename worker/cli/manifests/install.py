@@ -42,7 +42,7 @@ def manifests(*, serve: Sequence[str], operator_namespace: str, kubeconfig: Path
     else:
         print_stderr(
             "warning: without --serve NAMESPACE, the output omits the resources for managing ControlPlanes. Orders"
-            " will work only if CobaltCore is installed"
+            " will work only if another operator manages them"
         )
     for each in objects:
         each["metadata"]["labels"] = {**each["metadata"].get("labels", {}), **LABELS}
