@@ -75,8 +75,13 @@ async def test_unassign_removes_every_duplicate_and_names_the_consents_that_rema
 
     printed = await edit(world, "unassign", "books")
     assert f"still assigned: books@{TARGET}" in printed.out
-    assert [text for text in ("frozen", "--withdraw-services books", "Flux") if text not in printed.err] == []
+    expected = ("No orders are affected", "--withdraw-services books", "Flux")
+    assert [text for text in expected if text not in printed.err] == []
     assert AssignmentEditor.from_plane(await live(world)) == AssignmentEditor([ON_TARGET], ["books"])
+
+    # Unlike `books`, this namespace exists.
+    await edit(world, "assign", world.order_ns)
+    assert "frozen" in (await edit(world, "unassign", world.order_ns)).err
 
     await edit(world, "assign", f"books@{TARGET}=a,b")
     assert (await edit(world, "unassign", f"books books@{TARGET}=a --withdraw-services books")).code == 0

@@ -7,6 +7,7 @@ from activities.api.orders.identity import OrderRef
 from activities.api.steps.payloads import StepInput
 from activities.clients.kube.cluster import Cluster
 from activities.engine import projection
+from activities.keystone import korc
 from activities.kinds.keystoneproject import reasons
 from activities.kinds.keystoneproject.kind import KIND
 from deploy.local.part import Stack
@@ -69,10 +70,13 @@ async def test_lost_response_to_a_provisioning_write_creates_no_duplicate(api_st
         await one_of_everything(world, ref)
 
 
+@pytest.mark.parametrize("has_receipt", [True, False], ids=["with a receipt", "with a lookup"])
 async def test_teardown_completes_although_the_response_to_each_write_is_lost(
-    api_stack: Stack, monkeypatch: pytest.MonkeyPatch
+    api_stack: Stack, monkeypatch: pytest.MonkeyPatch, has_receipt: bool
 ) -> None:
     monkeypatch.setattr(projection, "LINGER_SECONDS", 1)
+    if not has_receipt:
+        monkeypatch.setattr(korc, "RECEIPT", "a message that K-ORC never writes")
     lines: list[Meddled] = []
 
     def through(cluster: Cluster) -> Meddled:
@@ -103,15 +107,9 @@ async def test_teardown_completes_although_the_response_to_each_write_is_lost(
                     continue  # the losses have used up the attempts, so the workflow runs the step again
                 if not removal.remaining:
                     await retried(world.orders.release, inputs)
-        assert dropped == {
-            "PATCH projects",
-            "POST projects",
-            "POST domains",
-            "DELETE projects",
-            "DELETE domains",
-            "DELETE leases",
-            "PUT keystoneprojects",
-        }
+        deletion = {"PATCH projects", "DELETE projects", "DELETE leases", "PUT keystoneprojects"}
+        lookup = {"POST projects", "POST domains", "DELETE domains"}
+        assert dropped == (deletion if has_receipt else deletion | lookup)
         assert await world.names() == []
         assert await world.leases() == []
         assert world.keystone.names("Project") == []
