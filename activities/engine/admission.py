@@ -466,6 +466,9 @@ class AdmissionReader:
                     self._validator.confirm_plane(ref, raw, order, plane),
                 )
                 revoke_requests, namespace_uid, order = reads
+                if order.plane_key != admission.order.plane_key:
+                    # The platform steps run for an invalid order too, and must apply its own ControlPlane's rules.
+                    plane = await self._read_plane(ref, order)
                 order = order.model_copy(update={"namespace_uid": namespace_uid})
                 plane = await self._validator.plane_for(ref, order, plane)
                 admission = admission.model_copy(update={"order": order, "plane": plane})

@@ -96,6 +96,24 @@ async def test_pause_does_not_stop_a_change_of_the_assignments_tags(story):
 
 
 @story_test
+async def test_order_that_is_recreated_with_another_plane_does_not_get_that_planes_tags(story):
+    await assigned(story, "cost=1")
+    plane = await story.admin.get(CONTROL_PLANE, story.plane, "cp")
+    spec = {**plane["spec"], "namespaceAssignments": [{**story.entry, "projectTags": ["cost=2"]}]}
+    await story.admin.create(CONTROL_PLANE, {"metadata": {"name": "second", "namespace": story.plane}, "spec": spec})
+    await story.admin.patch(CONTROL_PLANE, story.plane, "second", {"status": plane["status"]}, sub="status")
+    order = await story.admin.patch(KEYSTONE_PROJECT, story.tenant, "project", {"metadata": {"finalizers": None}})
+    await story.admin.delete(KEYSTONE_PROJECT, story.tenant, "project", order["metadata"]["uid"])
+    spec = {**order["spec"], "controlPlaneRef": {"name": "second", "namespace": story.plane}}
+    await story.admin.create(
+        KEYSTONE_PROJECT, {"metadata": {"name": "project", "namespace": story.tenant}, "spec": spec}
+    )
+    await story.turns(8, 2)
+    assert "SpecInvalid" in str((await story.world.find(story.ref("project")))["status"])
+    assert shown(story) == {OWNER, "cost=1"}
+
+
+@story_test
 async def test_resync_restores_a_tag_that_was_removed_in_keystone(story):
     await assigned(story, "cost=1")
     row(story)["tags"].remove("cost=1")
