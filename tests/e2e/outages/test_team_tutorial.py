@@ -33,7 +33,12 @@ async def test_team_is_onboarded_reported_given_an_end_date_and_offboarded(cloud
     )
 
     assert "2099-0" in await follow("3. Set an end date")
-    await follow("4. Offboard the team")
+    dry_run, delete = commands_under(PAGE, "4. Offboard the team")
+    swift = await keystone.create("services", name=unique("swift"), type="object-store")
+    plan = await site.shell.run(dry_run)
+    await keystone.delete("services", swift["id"])
+    assert "not counted here, but deleted: object-store." in plan
+    await site.shell.run(f"{delete.strip()} --yes", seconds=400)
     assert (await keystone.projects(name="bio"), await keystone.users(name="alice")) == ([], [alice])
     await site.shell.run("c5c3-orders revoke bio --undo --yes")
     await keystone.delete("users", alice["id"])

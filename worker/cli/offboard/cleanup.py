@@ -36,6 +36,7 @@ _CLEANED = frozenset({
     "object-store",
 })  # fmt: skip
 """The service types for which openstacksdk has a cleanup."""
+_COUNTED = frozenset({"compute", "block-storage", "network"})
 _WITHOUT_RESOURCES = frozenset({"identity", "placement"})
 _MEMBER_ROLES = frozenset({"member", "reader"})
 _MARK = "c5c3_offboarded_project"
@@ -62,6 +63,11 @@ class Cloud:
         self.keystone = KeystoneLister(self._session, admin.auth_url)
         catalog = token.service_catalog.catalog or ()
         self._services, self.unchecked_services = cleanable_services(catalog, tenants_services)
+
+    @property
+    def uncounted_services(self) -> list[str]:
+        """The types of the services that the cleanup empties, although `usage` does not count their resources."""
+        return sorted(self._services - _COUNTED)
 
     def close(self) -> None:
         self._session.session.close()

@@ -201,9 +201,11 @@ class Offboarding:
         if unknown := sorted(self.named - {project.id for project in self.projects}):
             raise CommandError(f"nothing was changed, because {self.tenant} has no project {unknown[0]}", 2)
         endpoints = (each for project in self.projects for each in project.plane.spec.quota_endpoints)
+        effect = ", but deleted" if delete else ""
         if unasked := dict.fromkeys(SERVICE_NAMES[service] for service, url in endpoints if not url):
-            effect = ", but deleted" if delete else ""
             yield f"Resources in {', '.join(unasked)} are not counted here{effect}. To count them, set quotaEndpoints."
+        if self.projects and (uncounted := self.cloud.uncounted_services):
+            yield f"Resources of these service types are not counted here{effect}: {', '.join(uncounted)}."
         if not delete:
             yield "Nothing is deleted without --delete."
             return
