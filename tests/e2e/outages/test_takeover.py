@@ -12,7 +12,7 @@ pytestmark = pytest.mark.timeout(1800)
 
 
 @pytest.mark.row("S30")
-async def test_takeover_from_cobaltcore_writes_only_the_status_a_claim_and_the_keystone_id(real_stack, place):
+async def test_takeover_from_cobaltcore_writes_only_the_status_a_claim_the_keystone_id_and_a_tag(real_stack, place):
     """Its children, finalizer and status as that operator leaves them, made while our programs are down."""
     here = real_stack.stack
     order = place("inherited")
@@ -59,13 +59,19 @@ async def test_takeover_from_cobaltcore_writes_only_the_status_a_claim_and_the_k
 
     await until(order.open_runs, lambda runs: len(runs) == 1)
     await until(order.describe, lambda found: bool(found["ready"]))
+    owner = "c5c3-namespace=team-a"
+    annotations = {"c5c3.io/keystone-id": row["id"], "c5c3.io/project-tags": f'{{"own":["{owner}"]}}'}
+    await until(order.managed, lambda found: found["metadata"].get("annotations") == annotations)
     after, live_after = await order.managed(), await order.live()
     assert after is not None
     assert live_after is not None
-    assert after["metadata"].pop("annotations") == {"c5c3.io/keystone-id": row["id"]}
+    assert after["metadata"].pop("annotations") == annotations
+    assert after["spec"]["resource"].pop("tags") == [owner]
+    assert after["metadata"].pop("generation") == before["metadata"].pop("generation") + 1
     for child in (before, after):
-        del child["metadata"]["resourceVersion"], child["metadata"]["managedFields"]
+        del child["metadata"]["resourceVersion"], child["metadata"]["managedFields"], child["status"]
     assert after == before
+    assert await order.rows() == [{**row, "tags": [owner]}]
     assert live_after["spec"] == live_before["spec"]
     assert live_after["metadata"]["finalizers"] == [FINALIZER]
     assert {**live_after["status"], "conditions": []} == {**live_before["status"], "conditions": []}
@@ -74,10 +80,12 @@ async def test_takeover_from_cobaltcore_writes_only_the_status_a_claim_and_the_k
         assert condition(live_after, type_)["reason"] == condition(live_before, type_)["reason"]
     ours = [r for r in requests(here, "management", real_stack.begun) if order.name in r.name]
     besides_status = writes(r for r in ours if not r.kind.endswith("/status.c5c3.io"))
-    assert besides_status == [
+    assert set(besides_status) == {
         f"create leases openstack/c5c3-prefix-{order.child.removesuffix('-project')} -> 201",
         f"patch projects openstack/{order.child} -> 200",
-    ]
+        f"create projects openstack/{order.child.removesuffix('project')}tags-probe -> 201",
+        f"delete projects openstack/{order.child.removesuffix('project')}tags-probe -> 200",
+    }
 
     await order.delete()
     await order.gone()

@@ -56,7 +56,10 @@ async def test_vhosts_keep_their_users_messages_and_owner_through_an_upgrade_and
         assert (await retained.receive(), await has_owner_tag(retained)) == ("retained by 0.7.0", True)
         await retain(owner)
 
+        newer = await retained.handle.describe()
         await install(real_stack, previous)
+        # The older worker cannot replay this run, so an update that reaches it fails.
+        await until(retained.handle.describe, lambda run: run.run_id != newer.run_id and run.close_time is None)
         assert (await retained.resync())["ready"]
         await retain(retained)
 
