@@ -42,6 +42,9 @@ TAG = "c5c3-orders"
 _OWNER_TAG = "c5c3-orders-owner-"
 """The start of the tag that identifies a vhost's order. Vhosts from CobaltCore and up to 0.7.0 have no such tag."""
 
+RETAINED_VHOST = "c5c3.io/retained-vhost"
+"""Label of the Lease that records a retained vhost."""
+
 RIGHTS = {"configure": ".*", "write": ".*", "read": ".*"}
 
 MADE_FOR = "c5c3.io/order-uid"

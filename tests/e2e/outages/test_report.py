@@ -8,7 +8,7 @@ from tests.support.stack import intruder
 from tests.support.stack.api_servers import needs_linux
 from tests.support.stack.quota_services import assign
 from tests.support.stack.stage import unique
-from tests.support.stack.vhosts import needs_broker
+from tests.support.stack.vhosts import bus_of, needs_broker
 
 pytestmark = [pytest.mark.timeout(900), needs_broker, needs_linux]
 
@@ -57,3 +57,20 @@ async def test_report_names_a_retained_schema(site):
     await order.gone()
     row = (await report(site, "openstack/cp"))[order.schema]
     assert (row["type"], row["state"], row["namespace"], row["cluster"]) == ("schema", "retained", "team-a", "edge-1")
+
+
+async def test_report_names_a_retained_vhost_and_not_a_foreign_one_that_an_order_has_asked_for(site):
+    async with bus_of(site.stage) as bus:
+        kept, rejected = await bus.ready(deletionPolicy="Retain"), bus.order()
+        await bus.api("PUT", f"/vhosts/{rejected.vhost}", {})
+        await (await rejected.place()).reads("VhostReady", "VhostCollision")
+        for order in (kept, rejected):
+            await order.delete()
+            await order.gone()
+        rows = await report(site, f"{kept.plane.namespace}/{kept.plane.name}")
+        assert [(name, row["state"]) for name, row in rows.items() if row["type"] == "vhost"] == [
+            (kept.vhost, "retained")
+        ]
+        assert rejected.vhost not in await site.shell.run(f"kubectl get leases -n {kept.plane.namespace}")
+        for order in (kept, rejected):
+            await bus.api("DELETE", f"/vhosts/{order.vhost}")

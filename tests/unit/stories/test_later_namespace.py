@@ -3,6 +3,7 @@
 import asyncio
 import json
 from copy import deepcopy
+from datetime import UTC, datetime
 from unittest.mock import AsyncMock
 
 import pytest
@@ -12,6 +13,8 @@ from activities.api.orders import origin
 from activities.api.orders.requests import LAST_RESYNC, RESYNC_REQUESTED
 from activities.clients.errors import ClusterError
 from tests.support.fakes.apiserver import FakeApiServer
+from tests.support.fakes.keystone import SOMEBODY
+from tests.support.fakes.mariadb import Schema
 from tests.support.registry import REGISTRY
 from tests.support.stories import targets
 from tests.support.stories.databases import SCHEMA, Databases
@@ -24,8 +27,10 @@ from tests.support.stories.tenants import Tenants
 from tests.support.stories.vhosts import Vhosts
 from tests.support.vhosts import tags_of
 from tests.support.world import run
+from worker.cli.audit.inventory import read_inventory
 from worker.cli.doctor import leftovers
 from worker.cli.output.errors import CommandError
+from worker.cli.report.rows import RowBuilder
 from worker.cli.restore.restore import renew_records
 
 RECORD = (origin.NAMESPACE_UID, origin.ORDER_UID, origin.RECORDED_AT)
@@ -218,6 +223,40 @@ def test_later_order_for_another_schema_is_served_and_gains_no_access_to_the_ret
         assert "hand-over" in str(await story.world.conditions(ref))
 
     run_begun(Databases, test)
+
+
+async def reported_as_retained(story):
+    builder = RowBuilder(await read_inventory(story.world.clusters, REGISTRY), REGISTRY, datetime.now(UTC))
+    return [row.type for row in builder.claimed(await story.world.leases()) if row.state == "retained"]
+
+
+@WITH_DATA
+def test_retained_data_is_reported_as_the_teams(kind):
+    async def test(story):
+        await retained(story)
+        assert await reported_as_retained(story) == ["schema" if kind is Databases else "vhost"]
+
+    run_begun(kind, test)
+
+
+@WITH_DATA
+@ON_BOTH_CLUSTERS
+@pytest.mark.parametrize("has_teardown", [True, False])
+def test_foreign_data_that_an_order_has_asked_for_is_not_recorded_as_retained(kind, cluster, has_teardown):
+    async def test(story):
+        ref, spec = await with_data(story, cluster, deletionPolicy="Delete")
+        (name,) = data(story)
+        await delete(story, ref)
+        if kind is Databases:
+            story.mariadb.schemas[name] = Schema(SOMEBODY, tables=9)
+        else:
+            story.broker.vhosts[name] = []
+        assert not await place(story, ref, **spec | {"deletionPolicy": "Retain"})
+        await (delete if has_teardown else strip)(story, ref)
+        assert await reported_as_retained(story) == []
+        assert not (has_teardown and await leases_of(story, ref))
+
+    run_begun(kind, test)
 
 
 def test_later_order_is_served_if_the_retained_vhost_was_deleted():

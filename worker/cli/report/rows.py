@@ -21,11 +21,10 @@ from activities.clients.kube.cluster import Object
 from activities.keystone import korc, projects
 from activities.keystone.children import adoption, ids
 from activities.kinds.mariadbdatabase.manifests import SCHEMA_NAME, claim_of
+from activities.kinds.rabbitmqvhost.topology import RETAINED_VHOST
 from worker.cli.arguments import MANAGEMENT
 from worker.cli.audit.inventory import Inventory, OwnedChild
 from worker.cli.cluster.orders import Order
-
-_RETAINED_VHOST = "c5c3-vhost-"
 
 
 class Usage(Model):
@@ -156,9 +155,9 @@ class RowBuilder:
             elif labelled and labels.get(CLAIMS) == PREFIX:
                 name = self._registry[ref.kind].marks(labelled, "").prefix.removesuffix("-vhost-")
                 vhosts[plane.namespace, name] = self._row(plane, ref, type="vhost", name=name, **fields)
-            elif meta["name"].startswith(_RETAINED_VHOST) and not labelled:
+            elif RETAINED_VHOST in labels:
                 # This record stays while a later order uses the vhost again.
-                name = meta["name"].removeprefix(_RETAINED_VHOST).rpartition("-")[0]
+                name = meta["name"].removeprefix("c5c3-vhost-").rpartition("-")[0]
                 vhosts.setdefault((plane.namespace, name), self._row(plane, ref, type="vhost", name=name, **fields))
         yield from vhosts.values()
 

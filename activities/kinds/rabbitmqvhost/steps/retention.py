@@ -2,6 +2,7 @@
 
 The record's Lease lacks the order's labels, so it outlasts the order. A teardown deletes it once the broker has no such
 vhost. Its own label lets a ControlPlane in another namespace find it, if that reaches the broker at the same URL.
+A Lease without that label is from an order that has only asked for the vhost, and shows no ownership.
 """
 
 import hashlib
@@ -19,9 +20,7 @@ from activities.clients.kube.other_planes import list_in_plane_namespaces
 from activities.engine import claims
 from activities.engine.context import StepContext
 from activities.kinds.rabbitmqvhost.bus import BrokerReport
-from activities.kinds.rabbitmqvhost.topology import STRAY, TAG, Topology
-
-_VHOST = "c5c3.io/retained-vhost"
+from activities.kinds.rabbitmqvhost.topology import RETAINED_VHOST, STRAY, TAG, Topology
 
 
 async def check(
@@ -36,6 +35,10 @@ async def check(
     order = ctx.inputs.order
     lease = await _read(ctx, topology)
     recorded = Origin.of(lease)
+    is_unused = TAG not in report.tags and not report.permitted_users
+    if order.deleted and is_unused and lease and RETAINED_VHOST not in (lease["metadata"].get("labels") or {}):
+        await forget(ctx, topology)
+        return report
     if order.namespace_uid and recorded.namespace_uid == order.namespace_uid:
         return report
     if lease is None and _has_lost_its_children(ctx):
@@ -43,7 +46,7 @@ async def check(
     if not recorded.namespace_uid and await _is_recorded_beside_another_plane(ctx, topology, url):
         return report
     if order.namespace_uid and not order.deleted:
-        if lease is None and TAG not in report.tags and not report.permitted_users:
+        if lease is None and is_unused:
             # No order has created this vhost. If an administrator tags it for this order, it is for this namespace.
             await _write(ctx, topology, lease, origin.replacement(order.namespace_uid, datetime.now(UTC)))
             return report
@@ -75,7 +78,7 @@ async def record(ctx: StepContext, topology: Topology, url: str = "") -> None:
 
 
 async def forget(ctx: StepContext, topology: Topology) -> None:
-    """Deletes the record of a vhost that no longer exists."""
+    """Deletes the record of a vhost that no longer exists, or that no order has used."""
     if not ctx.read_only and (lease := await _read(ctx, topology)):
         meta = lease["metadata"]
         await ctx.writer.delete(LEASE, meta["namespace"], meta["name"], meta["uid"])
@@ -98,7 +101,7 @@ async def _is_recorded_beside_another_plane(ctx: StepContext, topology: Topology
 
 
 def _label(topology: Topology, url: str) -> dict[str, str]:
-    return {_VHOST: hashlib.sha256(f"{url}/{topology.owner_tag}".encode()).hexdigest()[:40]}
+    return {RETAINED_VHOST: hashlib.sha256(f"{url}/{topology.owner_tag}".encode()).hexdigest()[:40]}
 
 
 def _lease_name(topology: Topology) -> str:
