@@ -47,6 +47,7 @@ class ServiceWorld(FakeWorld):
         "publish_account",
         "nudge_account",
         "remove_registration",
+        "evict_pods",
     )
 
     def __init__(self, name: str, *blocks: str) -> None:
