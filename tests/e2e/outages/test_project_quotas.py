@@ -79,9 +79,8 @@ async def test_ordinary_overridden_and_existing_projects_each_read_their_own_lim
         assert "for project 'books-prod' from 400 to 120" in await follow(site, remove_override)
         await has_cores(cloud, large, 120)
 
-        rows = json.loads(await site.shell.run("c5c3-orders report -o json 2>/dev/null || true"))["rows"]
-        active = [row for row in rows if (row["controlPlane"], row["state"]) == (site.key, "active")]
-        assert [row["namespace"] for row in active] == ["team-a", "team-a"]
+        rows = json.loads(await site.shell.run(f"c5c3-orders report --plane {site.key} -o json 2>/dev/null"))["rows"]
+        assert [row["namespace"] for row in rows if row["state"] == "active"] == ["team-a", "team-a"]
 
 
 async def test_tenant_with_its_own_cluster_gets_no_other_projects_override_and_changes_no_other_project(cloud, site):

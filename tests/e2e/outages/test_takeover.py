@@ -80,12 +80,14 @@ async def test_takeover_from_cobaltcore_writes_only_the_status_a_claim_the_keyst
         assert condition(live_after, type_)["reason"] == condition(live_before, type_)["reason"]
     ours = [r for r in requests(here, "management", real_stack.begun) if order.name in r.name]
     besides_status = writes(r for r in ours if not r.kind.endswith("/status.c5c3.io"))
-    assert set(besides_status) == {
+    patch, probe = f"patch projects openstack/{order.child} -> 200", f"{order.child.removesuffix('project')}tags-probe"
+    assert besides_status == [
         f"create leases openstack/c5c3-prefix-{order.child.removesuffix('-project')} -> 201",
-        f"patch projects openstack/{order.child} -> 200",
-        f"create projects openstack/{order.child.removesuffix('project')}tags-probe -> 201",
-        f"delete projects openstack/{order.child.removesuffix('project')}tags-probe -> 200",
-    }
+        patch,
+        f"create projects openstack/{probe} -> 201",
+        patch,
+        f"delete projects openstack/{probe} -> 200",
+    ]
 
     await order.delete()
     await order.gone()

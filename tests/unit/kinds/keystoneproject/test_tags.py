@@ -95,9 +95,7 @@ async def test_pause_does_not_stop_a_change_of_the_assignments_tags(story):
         assert shown(story) == {OWNER, *wanted}
 
 
-@story_test
-async def test_order_that_is_recreated_with_another_plane_does_not_get_that_planes_tags(story):
-    await assigned(story, "cost=1")
+async def recreate_with_another_plane(story):
     plane = await story.admin.get(CONTROL_PLANE, story.plane, "cp")
     spec = {**plane["spec"], "namespaceAssignments": [{**story.entry, "projectTags": ["cost=2"]}]}
     await story.admin.create(CONTROL_PLANE, {"metadata": {"name": "second", "namespace": story.plane}, "spec": spec})
@@ -109,8 +107,17 @@ async def test_order_that_is_recreated_with_another_plane_does_not_get_that_plan
         KEYSTONE_PROJECT, {"metadata": {"name": "project", "namespace": story.tenant}, "spec": spec}
     )
     await story.turns(8, 2)
+
+
+@story_test
+async def test_order_that_is_recreated_with_another_plane_keeps_following_the_original_planes_tags(story):
+    await assigned(story, "cost=1")
+    await recreate_with_another_plane(story)
     assert "SpecInvalid" in str((await story.world.find(story.ref("project")))["status"])
     assert shown(story) == {OWNER, "cost=1"}
+    await story.edit_plane(namespaceAssignments=[story.entry])
+    await story.turns(8, 2)
+    assert shown(story) == {OWNER}
 
 
 @story_test
