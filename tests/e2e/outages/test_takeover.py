@@ -83,10 +83,11 @@ async def test_takeover_from_cobaltcore_writes_only_the_status_a_claim_the_keyst
     patch, probe = f"patch projects openstack/{order.child} -> 200", f"{order.child.removesuffix('project')}tags-probe"
     assert besides_status == [
         f"create leases openstack/c5c3-prefix-{order.child.removesuffix('-project')} -> 201",
-        patch,
+        patch,  # the Keystone ID
         f"create projects openstack/{probe} -> 201",
-        patch,
+        patch,  # the tag
         f"delete projects openstack/{probe} -> 200",
+        patch,  # the record that K-ORC has applied the tag
     ]
 
     await order.delete()
