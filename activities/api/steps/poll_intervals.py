@@ -8,7 +8,7 @@ last write.
 
 Some checks need a full reconciliation: the retry after an error, or a repeated write such as a new probe for a name
 that is taken. Their backoff grows with the age of the problem, so that a forgotten order stays below 500 billed actions
-a day. It does not grow while the order wakes a failing controller (`activities.api.children.state`).
+a day. It does not grow while the order wakes a failing controller (`activities.api.children.waking`).
 """
 
 from activities.api.orders.verdict import FROZEN_SECONDS

@@ -66,7 +66,7 @@ def with_enabled(manifest: Body, *, enabled: bool) -> dict[str, Any]:
 
 
 # -- waking ------------------------------------------------------------------------------------------------------------
-# Decides when K-ORC is woken on a failing child. `activities.api.children.state` explains why that is needed.
+# Decides when K-ORC is woken on a failing child. `activities.api.children.waking` explains why that is needed.
 #
 # K-ORC reconciles a failing object after any change of it. It resets the object's pause only after a success.
 #
@@ -120,9 +120,21 @@ def _needs_drift_check(child: Child) -> bool:
 
 
 def _wake_up_if_due(child: Child, observed: Observed) -> tuple[Write, ...]:
-    if _admin_is_accepted_again(child, observed):
+    if _admin_is_accepted_again(child, observed) or _is_silence_new(child, observed):
         return (wake(child, observed.now),)
     return wake_if_due(child, observed, failed_at(child))
+
+
+def _is_silence_new(child: Child, observed: Observed) -> bool:
+    """True if K-ORC may have lost the child's status, and was not woken since its last report or unlatching.
+
+    One wake-up is enough, because a K-ORC that is only stopped or busy reconciles the child later.
+    """
+    if not korc.may_have_lost_status(child, observed.now):
+        return False
+    woken_at = WAKE_UPS.last(child, observed.now)
+    attempted_at = korc.reported_at(child) or korc.CLEARINGS.last(child, observed.now)
+    return woken_at is None or (attempted_at is not None and woken_at <= attempted_at)
 
 
 def _admin_is_accepted_again(child: Child, observed: Observed) -> bool:

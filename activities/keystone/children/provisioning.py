@@ -396,8 +396,9 @@ def _next_attempt(resource: ManagedResource, child: Child, observed: Observed) -
 
 def _state_from_korc_status(resource: ManagedResource, child: Child, desired: Body, observed: Observed) -> ChildState:
     """Returns the state that K-ORC reports, and wakes K-ORC if it is backing off after failed attempts."""
-    reported = state_of(child, is_ready=_is_ready(resource, child, desired))
     wake_up = wake_up_needing_drift_check(child, observed)
+    is_stuck = bool(wake_up) and korc.may_have_lost_status(child, observed.now)
+    reported = state_of(child, is_ready=_is_ready(resource, child, desired) and not is_stuck)
     if reported.ready or not wake_up:
         return updates.with_probe_deletion(resource, observed, reported)
     return _check_safe_to_wake_korc(resource, child, desired, observed, failure=reported) or replace(

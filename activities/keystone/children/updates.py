@@ -11,7 +11,7 @@ from activities.api.orders.identity import OrderRef
 from activities.api.steps.decision import Body, Observed, WriteOperation, mention, patch, reference_to, write
 from activities.keystone import korc
 from activities.keystone.children import adoption
-from activities.keystone.children.lifecycle import force_korc_retry, state_of, with_enabled
+from activities.keystone.children.lifecycle import force_korc_retry, state_of, wake_up_needing_drift_check, with_enabled
 from activities.keystone.korc import declared_resource
 from activities.keystone.lookups import collisions, existence
 from activities.keystone.lookups.collisions import ManagedResource
@@ -302,7 +302,11 @@ def check_disabled(resource: ManagedResource, child: Child, desired: Body, obser
         return None
     if not korc.is_up_to_date(child):
         message = f"{resource.wording.subject} is disabled, and K-ORC is updating it: {korc.latest_message(child)}"
-        return ChildState(phase=Phase.WAITING, message=message, child=child)
+        updating = ChildState(phase=Phase.WAITING, message=message, child=child)
+        if not (wake_up := wake_up_needing_drift_check(child, observed)):
+            return updating
+        obstacle = check_drift_before_write(resource, child, desired, observed, updating)
+        return obstacle or replace(updating, writes=wake_up)
 
     by_id = _with_probe_by_id(resource, child)
     obstacle = (

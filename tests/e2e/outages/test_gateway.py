@@ -3,15 +3,17 @@
 import asyncio
 import json
 import re
+from functools import partial
 
 import pytest
 
 from activities.api.kubernetes.kinds import KORC_GROUP
 from deploy.local import kube
+from tests.support.stack.admission_policy import admission_policy
 from tests.support.stack.gateway import NO_RESPONSE, gateway_before_keystone
 from tests.support.stack.services import account, catalog
 from tests.support.stack.shell import Shell
-from tests.support.stack.stage import CHILDREN, CP, until
+from tests.support.stack.stage import CHILDREN, CP, ORDERS, until
 
 pytestmark = pytest.mark.timeout(900)
 
@@ -202,3 +204,26 @@ async def test_404s_that_begin_with_a_rename_or_a_new_url_create_no_second_resou
             await asyncio.sleep(3)  # the outage outlasts the order's reaction
         await service.is_ready(180)
         assert sum(each.method == "POST" and each.path == f"/v3/{collection}" for each in gateway.relayed) == 1
+
+
+async def test_update_recovers_after_korc_has_failed_to_write_its_error_to_the_status(real_stack, place, tmp_path):
+    """K-ORC 2.6 stops for good after a broken connection, even if the API server has rejected its report of that."""
+    order, shell = place(), Shell(real_stack, tmp_path)
+    rule = {"apiGroups": [KORC_GROUP], "apiVersions": ["*"], "operations": ["UPDATE"], "resources": ["projects/status"]}
+    policy = {
+        "matchConstraints": {"resourceRules": [{**rule, "resourceNames": [order.child]}]},
+        "validations": [{"expression": "false"}],
+    }
+    trial = f"kubectl patch {CHILDREN} {order.child} -n {CP.namespace} --subresource=status --type=merge -p {{}}"
+
+    async with gateway_before_keystone(real_stack) as gateway:
+        await (await order.place()).is_ready()
+        async with admission_policy(real_stack, policy):
+            await until(partial(shell.run, f"{trial} --dry-run=server || true"), lambda output: "denied" in output)
+            with gateway.answering(NO_RESPONSE, to=lambda request: request.method == "PATCH") as fault:
+                edit = {"spec": {"description": "edited"}}
+                await kube.patch(real_stack.stack, "management", ORDERS, order.namespace, order.name, edit)
+                await fault.answered()
+                await asyncio.sleep(2)  # K-ORC's status write follows
+        await until(order.rows, lambda rows: rows[0]["description"] == "edited", 400)
+        await order.is_ready()

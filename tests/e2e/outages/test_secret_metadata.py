@@ -9,6 +9,7 @@ from functools import partial
 import pytest
 
 from deploy.local import kube
+from tests.support.stack.admission_policy import admission_policy
 from tests.support.stack.bystander import accepted, credentials_when_ready, tenant_orders, working_throughout
 from tests.support.stack.kinds import DELIVERING, delivered_to, kind_of
 from tests.support.stack.people import editor
@@ -28,33 +29,19 @@ TEMPLATE = "{{ .password }} {{"
 @asynccontextmanager
 async def label_policy(stage, tenant):
     """Within the block, Secrets in team-a need the instance label, except for the secret store's certificate."""
-    group, name = "admissionregistration.k8s.io", unique("instance-label")
     rule = {"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE", "UPDATE"], "resources": ["secrets"]}
-    specs = {
-        "ValidatingAdmissionPolicy": {
-            "matchConstraints": {
-                "namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": "team-a"}},
-                "resourceRules": [rule],
-                "excludeResourceRules": [{**rule, "resourceNames": ["eso-tenant-client-tls"]}],
-            },
-            "validations": [
-                {"expression": f"'{INSTANCE}' in object.metadata.?labels.orValue({{}})", "message": DENIAL}
-            ],
+    policy = {
+        "matchConstraints": {
+            "namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": "team-a"}},
+            "resourceRules": [rule],
+            "excludeResourceRules": [{**rule, "resourceNames": ["eso-tenant-client-tls"]}],
         },
-        "ValidatingAdmissionPolicyBinding": {"policyName": name, "validationActions": ["Deny"]},
+        "validations": [{"expression": f"'{INSTANCE}' in object.metadata.?labels.orValue({{}})", "message": DENIAL}],
     }
-    objects = [
-        {"apiVersion": f"{group}/v1", "kind": kind, "metadata": {"name": name}, "spec": spec}
-        for kind, spec in specs.items()
-    ]
-    await kube.apply(stage.stack, "management", objects)
-    try:
+    async with admission_policy(stage, policy):
         attempt = partial(tenant.run, "kubectl -n team-a create secret generic trial --dry-run=server || true")
         await until(attempt, lambda output: DENIAL in output)
         yield
-    finally:
-        for plural in ("validatingadmissionpolicybindings", "validatingadmissionpolicies"):
-            await stage.delete("management", f"{plural}.{group}", None, name)
 
 
 @pytest.fixture

@@ -211,9 +211,8 @@ class FakeApiServer(Cluster):
 
     def _create(self, kind: Kind, place: Place, body: Object, manager: tuple[str, str]) -> Object:
         meta = {key: value for key, value in body["metadata"].items() if key not in _IDENTITY and value}
-        now = datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
         meta |= {"name": place[2], "namespace": place[1], "uid": str(uuid.UUID(int=self.version)), "generation": 1,
-                 "creationTimestamp": now}  # fmt: skip
+                 "creationTimestamp": _now()}  # fmt: skip
         made = {key: value for key, value in body.items() if key != "status"}
         return self._store(
             place, {**made, "apiVersion": kind.api_version, "kind": kind.kind, "metadata": meta}, manager
@@ -232,7 +231,9 @@ class FakeApiServer(Cluster):
             paths.difference_update(changed, before.keys() - after.keys())
         owned.setdefault(manager, set()).update(changed)
         self.version += 1
-        meta = {**body["metadata"], "resourceVersion": str(self.version), "managedFields": _fields(owned)}
+        entries = live["metadata"].get("managedFields", ()) if live else ()
+        times = {(each["manager"], each["operation"]): each.get("time") for each in entries} | {manager: _now()}
+        meta = {**body["metadata"], "resourceVersion": str(self.version), "managedFields": _fields(owned, times)}
         if live is not None:
             was = live["metadata"]
             meta |= {key: was[key] for key in ("uid", "creationTimestamp", "deletionTimestamp") if key in was}
@@ -417,11 +418,15 @@ def _whole(leaves: Leaves) -> Object:
     return whole
 
 
-def _fields(owned: Mapping[tuple[str, str], set[Path]]) -> list[Object]:
-    """`metadata.managedFields`."""
+def _now() -> str:
+    return datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
+
+
+def _fields(owned: Mapping[tuple[str, str], set[Path]], times: Mapping[tuple[str, str], str | None]) -> list[Object]:
+    """`metadata.managedFields`. `times` has each manager's last write."""
     return [
-        {"manager": manager, "operation": operation, "fieldsV1": _tree(frozenset(paths))}
-        for (manager, operation), paths in owned.items()
+        {"manager": by[0], "operation": by[1], "time": times.get(by) or _now(), "fieldsV1": _tree(frozenset(paths))}
+        for by, paths in owned.items()
     ]
 
 

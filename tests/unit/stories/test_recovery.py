@@ -1,10 +1,14 @@
 """Orders recover soon after an outage, although the fake K-ORC's pauses have grown to 1,000 seconds."""
 
 import asyncio
+from datetime import UTC, datetime
 
 import pytest
 
+from activities.api.children.waking import WAKE_UPS
 from activities.api.kubernetes.kinds import KORC_ENDPOINT, KORC_USER
+from activities.api.steps.decision import parse_child
+from activities.keystone.children.lifecycle import force_korc_retry
 from tests.support.fakes.keystone import ADMIN_PASSWORD
 from tests.support.stories.entries import Entries, endpoints
 from tests.support.stories.known import in_memory
@@ -161,3 +165,83 @@ async def test_endpoint_edit_recovers_after_an_outage_without_reenabling_the_end
     (endpoint,) = story.rows("Endpoint")
     assert (endpoint["url"], endpoint["enabled"]) == ("https://moved.example.org/public", not disabled)
     assert ready(await story.find("one")) is not disabled
+
+
+async def korc_loses_its_status(story):
+    story.korc.loses_status = True
+    await story.korc.turn()
+    story.korc.loses_status = False
+
+
+async def wake_ups(story):
+    users = (await story.admin.list(KORC_USER, story.plane))["items"]
+    return sum(int(user["metadata"].get("annotations", {}).get(WAKE_UPS.count_key, 0)) for user in users)
+
+
+@pytest.mark.parametrize("child", ["password-v2", "'enabled': False"])
+@story_test
+async def test_update_recovers_after_korc_has_lost_its_status(story, child):
+    if "enabled" in child:
+        await story.user_is_disabled()
+    await story.is_rotated("user")
+    await until_written(story, KORC_USER, child)
+    await korc_loses_its_status(story)
+    await story.turns(2, 55)
+    assert await wake_ups(story) == 0
+    await two_minutes_pass(story)
+    expected = "is disabled in Keystone" if "enabled" in child else "'passwordGeneration': 2"
+    assert expected in str(await status(story, "user"))
+
+
+@pytest.mark.parametrize("turns", range(1, 7))
+@story_test
+async def test_creation_and_deletion_recover_after_korc_has_lost_its_status(story, turns):
+    project = story.part("two", "project")
+    await story.order(project)
+    await story.delete("one")
+    await story.turns(turns, 1)
+    await korc_loses_its_status(story)
+    await story.turns(2, 61)
+    await story.turns(40, 1)
+    assert ready(await story.world.live(project))
+    assert await story.world.find(story.part("one", "user")) is None
+
+
+@story_test
+async def test_stopped_korc_is_woken_only_once(story):
+    await story.is_rotated("user")
+    await until_written(story, KORC_USER, "password-v2")
+    reconcile = story.korc._reconcile
+
+    async def only_imports(live):
+        if "import" in live["spec"]:
+            await reconcile(live)
+
+    story.korc._reconcile = only_imports
+    for _ in range(4):
+        await story.turns(1, 300)
+        await story.turns(5, 1)
+    assert await wake_ups(story) == 1
+
+
+@pytest.mark.parametrize("has_stopped", [False, True])
+@story_test
+async def test_earlier_wake_up_does_not_prevent_the_recovery_from_a_lost_status(story, has_stopped):
+    await story.is_rotated("user")
+    await until_written(story, KORC_USER, "password-v2")
+    await korc_loses_its_status(story)
+    await story.turns(3, 61)
+    await two_minutes_pass(story)
+    await story.grace_ends()
+    await story.is_rotated("user")
+    await until_written(story, KORC_USER, "password-v3")
+    if has_stopped:
+        users = (await story.admin.list(KORC_USER, story.plane))["items"]
+        (user,) = (each for each in users if "resource" in each["spec"])
+        retry = force_korc_retry(parse_child(KORC_USER, user), datetime.now(UTC))
+        await story.admin.patch(KORC_USER, story.plane, retry.name, {"metadata": retry.body["metadata"]})
+        await story.admin.patch(KORC_USER, story.plane, retry.name, {"status": retry.body["status"]}, sub="status")
+    await korc_loses_its_status(story)
+    await story.turns(3, 61)
+    await two_minutes_pass(story)
+    assert ((await status(story, "user"))["passwordGeneration"], await wake_ups(story)) == (3, 2)
