@@ -47,7 +47,7 @@ async def apply(stack: Stack, cluster: str, objects: Sequence[Object], seconds: 
 
 def _apply(stack: Stack, cluster: str, objects: Sequence[Object], seconds: float) -> None:
     deadline = time.monotonic() + seconds
-    api = Api(kubeconfig(stack, cluster))
+    api = Api(kubeconfig(stack, cluster), seconds=seconds)
     for one in objects:
         while True:
             try:
