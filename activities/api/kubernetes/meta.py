@@ -8,8 +8,6 @@ from typing import Any, Self
 from pydantic import BaseModel, ConfigDict, Field
 from pydantic.alias_generators import to_camel
 
-from activities.api.text.times import parse_rfc3339
-
 
 class Model(BaseModel):
     """The base of all models: frozen, with camelCase names in JSON, and without input values in its errors."""
@@ -73,12 +71,6 @@ class Meta(Model):
     labels: dict[str, str] = Field(default_factory=dict)
     annotations: dict[str, str] = Field(default_factory=dict)
     managed_fields: tuple[dict[str, Any], ...] = ()
-
-    @property
-    def changed_at(self) -> datetime | None:
-        """The time of the last write, including one of the status. None if `managedFields` has no time."""
-        times = [time for entry in self.managed_fields if (time := parse_rfc3339(entry.get("time") or ""))]
-        return max(*times, self.deletion_timestamp or times[0]) if times else None
 
     def setters(self, finalizer: str) -> frozenset[str]:
         """Returns the field managers of this finalizer. Server-side apply removes it only after all have dropped it."""
