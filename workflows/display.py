@@ -7,17 +7,18 @@ from typing import Any
 
 from temporalio import workflow
 
-from activities.api.orders import conditions
-from activities.api.orders.declaration import OrderKind
-from activities.api.orders.identity import OrderRef
-from activities.api.orders.verdict import DELETING
-from activities.api.steps import payloads, poll_intervals
-from activities.api.temporal import search
-from activities.api.text.commands import CONTROL_CHARACTERS, command_spans, on_one_line, shorten
-from activities.api.text.times import rfc3339
-from activities.engine.steps import compensations_of, steps_of
-from activities.workloads.replacements import EVICT_PODS
-from workflows.schedule import NextWait, ReconcileResult
+with workflow.unsafe.imports_passed_through():
+    from activities.api.orders import conditions
+    from activities.api.orders.declaration import OrderKind
+    from activities.api.orders.identity import OrderRef
+    from activities.api.orders.verdict import DELETING
+    from activities.api.steps import payloads, poll_intervals
+    from activities.api.temporal import search
+    from activities.api.text.commands import CONTROL_CHARACTERS, command_spans, on_one_line, shorten
+    from activities.api.text.times import rfc3339
+    from activities.engine.steps import compensations_of, steps_of
+    from activities.workloads.replacements import EVICT_PODS
+    from workflows.schedule import NextWait, ReconcileResult
 
 _SHORT_TEXT_BYTES = 180
 """The server rejects an oversized summary or search attribute, which would stall the run."""
