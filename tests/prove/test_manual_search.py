@@ -67,7 +67,7 @@ async def test_search_has_the_answer_in_the_first_five_results(window, site, que
     [
         ("increase quota", "how-to/quotas.html"),
         ("quota exceeded", "how-to/quotas.html"),
-        ("onboard", "how-to/planes.html"),
+        ("onboard", "tutorials/team.html"),
         ("firewall", "how-to/network.html"),
         ("Horizon", "kinds/keystoneroleassignment.html"),
         ("SSO", "kinds/keystoneroleassignment.html"),
