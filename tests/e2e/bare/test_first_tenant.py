@@ -260,7 +260,7 @@ async def test_readmes_trial_names_a_korc_without_roles_and_works_twice_with_a_n
     stage, readme = person.stage, ROOT / "README.md"
     *_, connect, order = blocks(readme, "sh")
     clean_up = "kubectl delete namespace books"
-    assert f"`{clean_up}`" in readme.read_text()
+    assert clean_up in DELETE_TEAM.text.splitlines()  # the README leaves the cleanup to the tutorial
     assert connect.text.endswith(START.text)
     async with administrator(stage) as admin:
         shell = person.shell(OS_CLIENT_CONFIG_FILE=saved(tmp_path, admin=admin.cloud()))
