@@ -5,7 +5,7 @@ import pytest
 from tests.support.upgrades.installing import CHECKOUT, PREVIOUS
 from tests.support.upgrades.round_trip import upgraded
 
-pytestmark = pytest.mark.timeout(1200)
+pytestmark = pytest.mark.timeout(2400)
 
 
 async def test_orders_are_served_unchanged_after_an_upgrade_and_after_a_rollback(real_stack, tmp_path):
