@@ -68,4 +68,4 @@ async def test_trial_is_adopted_by_helm_and_upgraded_by_helm_4(empty_cluster, he
             cluster.sh("".join(commands_under(HOW_TO / "uninstall.md", heading)))
         assert not await keystone.login_with(login, "books")
         await keystone.delete("projects", token["project"]["id"])
-    cluster.sh("kubectl delete namespace books")
+    cluster.sh(f"kubectl delete namespace books {NAMESPACE}")  # Helm leaves its namespace
