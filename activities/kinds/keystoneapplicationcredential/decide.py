@@ -20,9 +20,11 @@ from activities.api.specs.keystoneapplicationcredential import KeystoneApplicati
 from activities.api.specs.keystoneuser import KeystoneUserSpec, KeystoneUserStatus
 from activities.api.steps.decision import Body, Observed, fingerprint
 from activities.api.steps.payloads import ObservedOrder, StepInput
+from activities.api.text.times import parse_rfc3339
 from activities.delivery.secret import delivered_reference, marks_with_delivered_secret
 from activities.keystone import korc, membership, projects
 from activities.keystone.children import ids
+from activities.keystone.children.lifecycle import PROBING
 from activities.keystone.logins import clouds, passwords
 from activities.keystone.logins.clouds import layout
 from activities.keystone.logins.condition import ConditionReasons
@@ -99,11 +101,13 @@ REPORTING = ConditionReasons(
 
 _ABOUT_NOW = timedelta(seconds=10)
 """A password rotation that is this near counts as due, because it could begin while a credential is being made."""
+_GRANT_PATIENCE = timedelta(minutes=2)
+"""The first credential waits only this long for a grant, because K-ORC searches forever for a misspelled role."""
 
 marks = partial(marks_with_delivered_secret, "applicationcredential")
 
 
-def check_references(inputs: StepInput, references: Mapping[str, Sequence[Body]]) -> Verdict | None:
+def check_references(inputs: StepInput, references: Mapping[str, Sequence[Body]], now: datetime) -> Verdict | None:
     """Returns the False condition unless user and project are ready, and the user has a role on the project.
 
     references  the orders that this one refers to, under "user", "project" and "role"
@@ -121,16 +125,36 @@ def check_references(inputs: StepInput, references: Mapping[str, Sequence[Body]]
             " once a role is assigned."
         )
         return not_ready(reasons.CREDENTIAL_READY, reasons.NO_ROLE, message, REFRESH_SECONDS)
+    return None if inputs.order.status.get("credentialID") else _check_other_roles(assignments, now)
 
-    # Keystone fixes a credential's roles at creation, so the first credential waits for all pending role assignments.
-    pending = _pending_assignment(assignments)
-    if pending and not inputs.order.status.get("credentialID"):
-        message = (
-            f"Waiting for KeystoneRoleAssignment {pending!r} to assign its role, so that the credential includes that"
-            " role."
-        )
-        return not_ready(reasons.CREDENTIAL_READY, reasons.WAITING, message)
+
+def _check_other_roles(assignments: Sequence[Body], now: datetime) -> Verdict | None:
+    """Holds the first credential until the other ordered roles are granted, because its roles are fixed at creation."""
+    if pending := _pending_assignment(assignments):
+        return _waiting_for_role(pending)
+    for assignment in assignments:
+        since = _being_granted_since(assignment)
+        if since and now < since + _GRANT_PATIENCE:
+            return _waiting_for_role(assignment["metadata"]["name"], until=since + _GRANT_PATIENCE)
     return None
+
+
+def _waiting_for_role(assignment: str, until: datetime | None = None) -> Verdict:
+    message = (
+        f"Waiting for KeystoneRoleAssignment {assignment!r} to assign its role, so that the credential includes that"
+        " role."
+    )
+    return not_ready(reasons.CREDENTIAL_READY, reasons.WAITING, message).model_copy(update={"until": until})
+
+
+def _being_granted_since(assignment: Body) -> datetime | None:
+    """Returns since when a KeystoneRoleAssignment has not been ready, if K-ORC is working on its grant."""
+    condition = membership.condition_of(assignment, ASSIGNMENT_READY)
+    if membership.granted_assignments([assignment]) or _is_deleting(assignment):
+        return None
+    if condition.get("reason") not in (PROBING, GRANTING_ROLE):
+        return None
+    return parse_rfc3339(condition.get("lastTransitionTime", ""))
 
 
 def check_ids(member: membership.Membership, user: Child | None, project: Child | None) -> Verdict | None:

@@ -55,7 +55,7 @@ async def provision_credential(ctx: StepContext) -> Decision:
     # The management cluster rejects edits. A credential with other values is an earlier order's, and is replaced.
     if ctx.inputs.ref.cluster and (edited := await read_edits(ctx, await read_newest_credential(ctx), targets)):
         return await credentials.suspend(ctx, decide.edited_verdict(edited))
-    if refused := decide.check_references(ctx.inputs, targets):
+    if refused := decide.check_references(ctx.inputs, targets, datetime.now(UTC)):
         return await credentials.suspend(ctx, refused)
     member = await membership.read(ctx, targets)
     terms = decide.credential_terms(ctx.inputs, ctx.children, member, targets["role"])

@@ -24,7 +24,8 @@ from tests.support.stack.services import (
     full_service,
     slug,
 )
-from tests.support.stack.stage import Order, Stage, condition, until
+from tests.support.stack.stage import Order, Stage, condition, unique, until
+from tests.support.stack.tenants import allowing
 
 pytestmark = pytest.mark.timeout(900)
 Place = Callable[..., Order]
@@ -48,6 +49,32 @@ async def test_order_waits_for_a_stopped_korc_and_resumes(real_stack: Stage, pla
         await real_stack.start("korc")
     await order.is_ready(90)
     assert len(await order.rows()) == 1
+
+
+@pytest.mark.korc_2_6("only the simulator of role assignments can be stopped while K-ORC creates credentials")
+async def test_first_credential_waits_for_a_role_that_is_being_granted(real_stack, tenants):
+    team = tenants()
+    reader = team.order("KeystoneRoleAssignment", f"{team.name}-reader", **team.pair, role="reader")
+    await team.ready(team.user, team.project, reader)
+    async with real_stack.without("standin-roleassignment"):
+        await team.role.place()
+        await team.role.reads("AssignmentReady", "ProbingForCollision", "WaitingForServiceAccounts")
+        await team.credential.place()
+        await team.credential.wait_for_message("CredentialReady", f"'{team.role.name}' to assign its role", 10)
+    await team.credential.ready_with(credentialGeneration=1)
+    assert await team.credential.token_roles() == {"member", "reader"}
+
+
+async def test_role_that_keystone_lacks_only_delays_the_first_credential(real_stack, tenants):
+    team, role = tenants(), unique("misspelled")
+    async with allowing(real_stack, "member", "reader", role):
+        await team.ready(team.user, team.project, team.role)
+        missing = await team.order("KeystoneRoleAssignment", role, **team.pair, role=role).place()
+        await missing.reads("AssignmentReady", "WaitingForServiceAccounts")
+        await team.credential.place()
+        await team.credential.wait_for_message("CredentialReady", f"'{role}' to assign its role", 10)
+        await team.credential.is_ready()
+        await team.remove()
 
 
 @pytest.mark.row("A12", "A19")

@@ -433,10 +433,29 @@ def test_lost_role_discards_neither_the_live_credential_nor_an_unanswered_trial(
 def test_pending_role_delays_only_the_first_credential() -> None:
     def waits(status: Body) -> bool:
         references = {"role": [assignment("member", roleID="a"), assignment("reader")]}
-        return order_kind.check_references(inputs(status=status), references) is not None
+        return order_kind.check_references(inputs(status=status), references, NOW) is not None
 
     assert waits({})
     assert not waits({"credentialID": "id-1"})
+
+
+@pytest.mark.parametrize(
+    ("reason", "seconds", "more", "waits"),
+    [
+        ("WaitingForServiceAccounts", 119, {}, True),
+        ("ProbingForCollision", 119, {}, True),
+        ("WaitingForServiceAccounts", 120, {}, False),
+        ("RoleNotAllowed", 0, {}, False),
+        ("WaitingForServiceAccounts", 0, {"is_deleted": True}, False),
+        ("WaitingForServiceAccounts", 0, {"roleID": "b"}, False),
+    ],
+)
+def test_first_credential_waits_two_minutes_for_a_role_that_is_being_granted(reason, seconds, more, waits) -> None:
+    since = NOW - timedelta(seconds=seconds)
+    condition = {"type": "AssignmentReady", "reason": reason, "lastTransitionTime": since.isoformat()}
+    references = {"role": [assignment("member", roleID="a"), assignment("reader", conditions=[condition], **more)]}
+    verdict = order_kind.check_references(inputs(), references, NOW)
+    assert (verdict and verdict.until) == (since + timedelta(minutes=2) if waits else None)
 
 
 @pytest.mark.parametrize("message", ["unassigned role", "Could not find role"])
