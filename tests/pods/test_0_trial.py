@@ -68,4 +68,6 @@ async def test_trial_is_adopted_by_helm_and_upgraded_by_helm_4(empty_cluster, he
             cluster.sh("".join(commands_under(HOW_TO / "uninstall.md", heading)))
         assert not await keystone.login_with(login, "books")
         await keystone.delete("projects", token["project"]["id"])
-    cluster.sh(f"kubectl delete namespace books {NAMESPACE}")  # Helm leaves its namespace
+    cluster.sh("kubectl delete namespace books")
+    if installed_by == "Helm 4":  # its --create-namespace has removed the label by which the page deletes it
+        cluster.sh(f"kubectl delete namespace {NAMESPACE}")
