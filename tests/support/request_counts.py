@@ -17,7 +17,7 @@ EXPECTED = {
     "KeystoneUser": Requests(36, 14, 28),
     "KeystoneRoleAssignment": Requests(28, 13, 35),
     "KeystoneApplicationCredential": Requests(47, 24, 43),
-    "KeystoneService": Requests(76, 24, 58),
+    "KeystoneService": Requests(77, 25, 58),
     "KeystoneCatalogEntry": Requests(46, 8, 24),
     "MariaDBDatabase": Requests(49, 14, 60),
     "RabbitMQVhost": Requests(46, 20, 45),

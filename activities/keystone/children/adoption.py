@@ -45,6 +45,12 @@ INTERIM = "c5c3-new-"
 ADOPTS = "c5c3.io/adopts"
 """Annotation of a Service: the order's `adopt`. A removal needs it after the block has left the spec."""
 
+SERVICE_TYPE = "c5c3.io/service-type"
+"""Label of a managed Service: its type, so that a list can leave out the Services of other types.
+
+Only a new child gets it, so that taking over an existing one needs no write.
+"""
+
 _TAG = "c5c3-order-"
 MOST_TAGS = 80
 """The limit of Keystone and of K-ORC for the tags of a project."""
@@ -109,6 +115,8 @@ def next_manifest(desired: Mapping[str, Any], live: Child | None, marker: str, *
         resource["name"] = _interim_name(live, marker)
 
     meta = desired["metadata"]
+    if desired["kind"] == KORC_SERVICE and (live is None or SERVICE_TYPE in live.metadata.labels):
+        meta = {**meta, "labels": {**meta["labels"], SERVICE_TYPE: resource["type"]}}
     if annotations:
         meta = {**meta, "annotations": {**meta.get("annotations", {}), **annotations}}
     return {**desired, "metadata": meta, "spec": {**desired["spec"], "resource": resource}}

@@ -359,16 +359,25 @@ def _selected(live: Object, query: Mapping[str, str]) -> bool:
     if "labelSelector" not in query and "fieldSelector" not in query:
         return True
     labels = live["metadata"].get("labels") or {}
-    for each in filter(None, query.get("labelSelector", "").split(",")):
-        key, exact, value = each.partition("=")
-        if key[1:] in labels if key.startswith("!") else key not in labels or (exact and labels[key] != value):
-            return False
+    requirements = re.findall(r"(?:\(.*?\)|[^,])+", query.get("labelSelector", ""))
+    if not all(_meets(labels, requirement) for requirement in requirements):
+        return False
     for each in filter(None, query.get("fieldSelector", "").split(",")):
         path, operator, wanted = re.split("(!?=)", each, maxsplit=1)
         value = reduce(lambda found, key: found.get(key) if isinstance(found, dict) else None, path.split("."), live)
         if ((value or "") == wanted) != (operator == "="):
             return False
     return True
+
+
+def _meets(labels: Mapping[str, str], requirement: str) -> bool:
+    """True if the labels meet one requirement of a selector: `key`, `!key`, `key=value` or `key in (a,b)`."""
+    if among := re.fullmatch(r"(\S+) in \((.*)\)", requirement):
+        return labels.get(among[1]) in among[2].split(",")
+    if requirement.startswith("!"):
+        return requirement[1:] not in labels
+    key, exact, value = requirement.partition("=")
+    return key in labels and (not exact or labels[key] == value)
 
 
 def _merged(live: Any, patch: Any) -> Any:

@@ -13,11 +13,15 @@ from activities.clients.errors import NotServed
 from activities.engine.context import StepContext
 from activities.engine.steps import step
 from activities.keystone.catalog.services import describe_regionless_endpoints, other_services
+from activities.keystone.children.adoption import SERVICE_TYPE
 from activities.kinds.keystoneservice import kind, manifests, sweep
 from activities.kinds.keystoneservice.blocks import decide_catalog, warn_about_other_services
 from activities.kinds.keystoneservice.steps.context import CATALOG, ServiceContext
 
 _TYPES = ServiceTypes()
+
+_UNKNOWN_TYPE = f"!{SERVICE_TYPE},!c5c3.io/keystoneapplicationcredential-name"
+"""Selects the Services whose labels do not tell their type, except the imports for access rules."""
 
 
 @step(kind.KIND, kind.CATALOG_READY, "provision the catalog of {order}")
@@ -66,7 +70,10 @@ async def _list_role_assignments(ctx: ServiceContext) -> list[Child]:
 async def _other_services(ctx: ServiceContext, catalog: Catalog, observed: Observed) -> list[Child]:
     """Returns the K-ORC Services of other orders that have the same type, or an alias of it."""
     own = ctx.children.find_owned(KORC_SERVICE, "service", observed)
-    # The list is not part of the projection, because no write depends on the children of other orders.
-    listed = await ctx.management.list(KORC_SERVICE, ctx.plane.namespace)
-    services = (parse_child(KORC_SERVICE, raw) for raw in listed["items"])
-    return other_services(services, _TYPES.get_all_types(catalog.service_type), own.status.id if own else "")
+    types = _TYPES.get_all_types(catalog.service_type)
+    services: list[Child] = []
+    # The lists are not part of the projection, because no write depends on the children of other orders.
+    for labels in (f"{SERVICE_TYPE} in ({','.join(types)})", _UNKNOWN_TYPE):
+        listed = await ctx.management.list(KORC_SERVICE, ctx.plane.namespace, labels=labels)
+        services += (parse_child(KORC_SERVICE, raw) for raw in listed["items"])
+    return other_services(services, types, own.status.id if own else "")

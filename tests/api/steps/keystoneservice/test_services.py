@@ -22,6 +22,7 @@ from activities.api.specs.keystoneservice import Catalog
 from activities.clients.errors import ClusterError
 from activities.clients.kube.cluster import Object
 from activities.engine import projection
+from activities.keystone.children.adoption import SERVICE_TYPE
 from activities.keystone.declared import DOMAINS
 from activities.keystone.logins.passwords import GENERATION
 from activities.kinds.keystoneservice import delivery, manifests, sweep
@@ -70,8 +71,10 @@ async def test_every_child_is_created_with_its_ownership_labels_and_owner_refere
     for call in made:
         assert call.body is not None
         meta = call.body["metadata"]
+        is_service = call.plural == "services" and "resource" in call.body["spec"]
         assert {k: v for k, v in meta["labels"].items() if not k.startswith("c5c3.io/claims")} == {
             "c5c3.io/keystoneservice-name": "images", "c5c3.io/keystoneservice-namespace": namespace,
+            **({SERVICE_TYPE: "image"} if is_service else {}),
         }, call  # fmt: skip
         if call.plural != "leases":
             owners = [owner, home_owner] if meta["namespace"] == namespace else None
@@ -296,9 +299,9 @@ async def test_ready_order_is_checked_read_only_with_no_writes_or_watches(regist
     assert writes(asked) == []
     # One list per kind, filtered to the order, finds declared and undeclared children. The catalog lists its proofs.
     listed = [one for one in asked if one.verb == "list"]
-    unfiltered = [one.resource for one in listed if "labelSelector" not in one.uri]
-    assert unfiltered == ["services"], "the search for other services of its type"
-    assert len(listed) - len(unfiltered) == len((*sweep.CATALOG, DOMAINS, *sweep.OF_DECLARED_ACCOUNT))
+    of_others = [one.resource for one in listed if "keystoneservice-name" not in one.uri]
+    assert of_others == ["services", "services"], "the search for other services of its type"
+    assert len(listed) - len(of_others) == len((*sweep.CATALOG, DOMAINS, *sweep.OF_DECLARED_ACCOUNT))
     assert not [one for one in asked if one.verb == "watch"]
     assert (await registered.world.live(ref))["metadata"]["resourceVersion"] == before
     assert not await registered.moved(ref)
@@ -738,7 +741,7 @@ async def test_order_from_cobaltcore_is_taken_over_by_writing_only_metadata(
 
 @pytest.mark.row("S30")
 async def test_our_children_match_what_cobaltcore_would_write(registered: Registered) -> None:
-    """Names and fields match, except for the project's tag and the ids recorded on User and Service.
+    """Names and fields match, except for the project's tag, the Service's type label and the recorded ids.
 
     CobaltCore's applies remove those, and K-ORC tracks the resources by id. CobaltCore ignores
     our Leases.
@@ -766,6 +769,7 @@ async def test_our_children_match_what_cobaltcore_would_write(registered: Regist
         tags = live["spec"].get("resource", {}).pop("tags", None)
         assert tags == ([f"c5c3-order-{uid}"] if name.startswith("Project/") else None)
         assert live["spec"] == spec, name
+        assert live["metadata"]["labels"].pop(SERVICE_TYPE, None) == ("image" if name.startswith("Service/") else None)
         assert live["metadata"]["labels"] == expected.labels
         assert "ownerReferences" not in live["metadata"]
         managers = {each["manager"] for each in live["metadata"]["managedFields"] if each["operation"] == "Apply"}
