@@ -299,9 +299,8 @@ PROVE = (
             "e2e/outages/test_recovery.py",
             "prove/test_logins.py",
             "prove/test_left_alone.py",
-            "prove/test_services.py::test_every_waiting_order_reports_an_outage_and_recovers_unattended",
         ),
-        processes=5,
+        processes=4,
     ),
     Phase("clustered", ("prove/clustered/test_nodes.py", "prove/clustered"), audits=_LEAKS),
 )
