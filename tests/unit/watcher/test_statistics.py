@@ -7,14 +7,14 @@ from typing import Any
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
-from activities.api.kubernetes.kinds import KEYSTONE_PROJECT, KORC_PROJECT
+from activities.api.kubernetes.kinds import CONTROL_PLANE, KEYSTONE_PROJECT, KORC_PROJECT
 from activities.api.orders.identity import OrderRef
 from tests.support.expiry import DAY, HOUR, SECOND, credential
 from tests.support.pages import documented_reasons
 from tests.support.registry import REGISTRY, with_planes
 from tests.support.telemetry import Told
 from tests.support.watcher.handlers import FINALIZER, House
-from tests.support.watcher.objects import Object, child, order, ref
+from tests.support.watcher.objects import Object, child, order, plane, ready, ref
 from watcher.index.statistics import NOT_OBSERVED, OTHER, OrderStatistics, reasons_of
 
 KIND = "KeystoneProject"
@@ -241,6 +241,13 @@ def test_order_that_may_have_been_ready_before_is_not_timed(told: Told, known: t
 
 def everything(_: OrderRef) -> bool:
     return True
+
+
+def test_ready_order_is_served_only_in_the_namespace_of_its_control_plane() -> None:
+    house = House()
+    house.handler(CONTROL_PLANE).on_list_page([plane(), plane(namespace="other")])
+    house.handler(KEYSTONE_PROJECT).on_list_page([ready(order()), order("new")])
+    assert house.index.served_by_plane_namespace() == {"openstack": {ref()}, "other": set()}
 
 
 def test_orphaned_children_are_counted_until_they_are_deleted_or_their_order_exists() -> None:
